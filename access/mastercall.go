@@ -149,6 +149,12 @@ var masterCalls = map[master.Call_Type]masterCall{
 
 	master.Call_PUT_SECRET:    onSecret(PutSecrets, (*master.Call).GetPutSecret),
 	master.Call_REMOVE_SECRET: onSecret(RemoveSecrets, (*master.Call).GetRemoveSecret),
+	master.Call_PUT_SECRETS: func(c *master.Call, cluster Cluster) (needs []Need) {
+		for _, put := range c.GetPutSecrets() {
+			needs = append(needs, onSecret(PutSecrets, func(*master.Call) *master.Call_PutSecret { return put })(c, cluster)...)
+		}
+		return needs
+	},
 
 	master.Call_UPDATE_WEIGHTS: onRoles(UpdateWeights, func(c *master.Call) (names []string) {
 		for _, w := range c.GetUpdateWeights().GetWeightInfos() {

@@ -106,6 +106,10 @@ func TestSecrets(t *testing.T) {
 	call("web:w", put("a/b", "x"), 400, "can't be the name of a secret")
 	call("web:w", put("big", strings.Repeat("x", secrets.MaxValueBytes+1)), 400, "65536")
 	call("ann:x", put("db", "x"), 403, "ann may not store secrets")
+	// One bad secret keeps all others out.
+	const several = `{"type":"PUT_SECRETS","put_secrets":[{"name":"db","value":"eA=="},{"name":"new","value":"eA=="},%s]}`
+	call("web:w", fmt.Sprintf(several, `{"name":"a/b","value":"eA=="}`), 400, "can't be the name of a secret")
+	call("web:w", fmt.Sprintf(several, `{"principal":"ads","name":"b","value":"eA=="}`), 403, "may not")
 	const removal = `{"type":"REMOVE_SECRET","remove_secret":{"principal":"web","name":"db"}}`
 	call("ads:a", removal, 403, `ads may not remove_secrets for secrets "web/db"`)
 	call("ads:a", `{"type":"REMOVE_SECRET","remove_secret":{"name":"db"}}`, 404, `no secret "db" of ads`)

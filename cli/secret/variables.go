@@ -18,6 +18,7 @@ import (
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/origin"
 	"mezzo/internal/sorted"
 )
 
@@ -53,6 +54,10 @@ type projectVariables struct {
 func variablesCommand(d cmdutil.Deps, cmd *cobra.Command, run func(context.Context, projectVariables, []string) error) *cobra.Command {
 	var flags compose.Options
 	cmdutil.AddProjectFlags(cmd.Flags(), &flags)
+	sameProject := new(true) // Only a change asks.
+	if cmd.Name() != "ls" {
+		sameProject = origin.AddFlag(cmd.Flags())
+	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		load, err := d.ComposeOptions(flags)
 		if err != nil {
@@ -61,6 +66,11 @@ func variablesCommand(d cmdutil.Deps, cmd *cobra.Command, run func(context.Conte
 		project := cmp.Or(load.Name, compose.ProjectName(ctx, load))
 		if project == "" {
 			return errors.New("found no Compose file here; name the project with -p")
+		}
+		if !*sameProject {
+			if err := origin.Confirm(ctx, d, op, load, project); err != nil {
+				return err
+			}
 		}
 		return run(ctx, projectVariables{op, o.JSON(), load, project}, args)
 	})
@@ -113,7 +123,7 @@ type variable struct {
 	plain bool
 }
 
-// store stores some variables, and says what follows. leftOut names the variables of an env file that can't be stored.
+// store stores all of some variables or none, and says what follows. leftOut names the variables that must stay in their env file.
 func (v projectVariables) store(ctx context.Context, all map[string]variable, leftOut []string) error {
 	names, plain := sorted.Keys(all), []string{}
 	for _, name := range names {
@@ -130,13 +140,21 @@ func (v projectVariables) store(ctx context.Context, all map[string]variable, le
 	if err != nil {
 		return err
 	}
-	for i, name := range names {
-		put := &master.Call_PutSecret{
+	var puts []*master.Call_PutSecret
+	for _, name := range names {
+		puts = append(puts, &master.Call_PutSecret{
 			Name: new(spec.VariableSecret(v.project, name)), Value: append([]byte{}, all[name].value...), Plain: new(all[name].plain),
+		})
+	}
+	call := &master.Call{Type: master.Call_PUT_SECRET.Enum(), PutSecret: puts[0]}
+	if len(puts) > 1 {
+		call = &master.Call{Type: master.Call_PUT_SECRETS.Enum(), PutSecrets: puts}
+		if err := v.op.Client.RequireCurrent(ctx, "it can't store several variables together"); err != nil {
+			return err
 		}
-		if _, err := v.op.Call(ctx, &master.Call{Type: master.Call_PUT_SECRET.Enum(), PutSecret: put}); err != nil {
-			return fmt.Errorf("store variable %s%s: %w", name, output.OrEmpty(i > 0, fmt.Sprintf(" (%d before it are stored)", i)), err)
-		}
+	}
+	if _, err := v.op.Call(ctx, call); err != nil {
+		return fmt.Errorf("store %s%s: %w", output.Abridged(names, 5), output.OrEmpty(len(puts) > 1, " (all or none)"), err)
 	}
 	if v.json {
 		return v.op.PrintAny(map[string]any{"project": v.project, "stored": names, "plain": plain, "left_out": leftOut})
@@ -200,11 +218,13 @@ func variablesImportCommand(d cmdutil.Deps) *cobra.Command {
 	return variablesCommand(d, &cobra.Command{
 		Use:   "import FILE",
 		Short: "Store the variables of an env file",
-		Long: `Store the variables of an env file, or of stdin for -. The project's other variables are kept.
+		Long: `Store the variables of an env file, or of stdin for -: all of them, or none. The project's other
+variables are kept.
 
 A variable that the Compose file uses in a key such as image, ports or command can't be secret, so it
-is stored as a plain one. It is left out instead if it looks like a password, if the cluster stores it
-as a secret, or if it chooses files of this machine, as in volumes or env_file.`,
+is stored as a plain one. The import fails instead if that variable looks like a password, or if the
+cluster stores it as a secret. A variable that chooses the project or files of this machine, as in
+volumes or env_file, belongs to this machine, and is left out.`,
 		Example: "  mezzo variables import .env\n  sops -d production.env | mezzo variables import -",
 		Args:    cmdutil.ArgCount("FILE, such as .env", 1, 1),
 	}, func(ctx context.Context, v projectVariables, args []string) error {
@@ -217,19 +237,24 @@ as a secret, or if it chooses files of this machine, as in volumes or env_file.`
 			return err
 		}
 		all, leftOut := map[string]variable{}, []string{}
+		var problems []error
 		for _, name := range sorted.Keys(values) {
 			plain, place := k.isPlain(name, values[name]), output.OneLine(k.exposures[name].Place)
-			err := cmp.Or(v.check(name), k.checkLocal(name))
-			if err == nil && place != "" && !plain {
-				err = fmt.Errorf("%s can't be a secret, because %s would show it; if it is none, run `mezzo variables set --plain %[1]s` "+
-					"with the same flags", name, place)
-			}
-			if err != nil {
+			switch err := cmp.Or(v.check(name), k.checkLocal(name)); {
+			case compose.ChoosesFiles(name) || k.exposures[name].Local:
 				v.op.Progress("left out: %v", err)
 				leftOut = append(leftOut, name)
-				continue
+			case err != nil:
+				problems = append(problems, err)
+			case place != "" && !plain:
+				problems = append(problems, fmt.Errorf("%s can't be a secret, because %s would show it; if it is none, "+
+					"run `mezzo variables set --plain %[1]s` with the same flags, and otherwise remove it from that key", name, place))
+			default:
+				all[name] = variable{values[name], plain}
 			}
-			all[name] = variable{values[name], plain}
+		}
+		if len(problems) > 0 {
+			return fmt.Errorf("no variable was stored: %w", errors.Join(problems[:min(len(problems), 10)]...))
 		}
 		if len(all) == 0 {
 			return fmt.Errorf("%s has no variable to store", args[0])

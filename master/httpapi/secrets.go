@@ -247,11 +247,19 @@ func (h *secretStore) sealKey() (authority.SealKey, error) {
 	return *h.key, nil
 }
 
-// setDefaultOwner sets the principal of a PUT_SECRET or REMOVE_SECRET call that specifies none to that of the request's
-// team. It must run before the call is authorized. If there is no such team, it writes the response and returns false.
+// setDefaultOwner sets the principal of each secret that a call stores or removes to that of the request's team, unless the call
+// specifies one. It must run before the call is authorized. If there is no such team, it writes the response and returns false.
 func (h *secretStore) setDefaultOwner(w http.ResponseWriter, r *http.Request, call *master.Call) bool {
-	put, remove := call.PutSecret, call.RemoveSecret
-	if (put == nil || put.Principal != nil) && (remove == nil || remove.Principal != nil) {
+	var unset []**string
+	for _, put := range append([]*master.Call_PutSecret{call.PutSecret}, call.PutSecrets...) {
+		if put != nil && put.Principal == nil {
+			unset = append(unset, &put.Principal)
+		}
+	}
+	if remove := call.RemoveSecret; remove != nil && remove.Principal == nil {
+		unset = append(unset, &remove.Principal)
+	}
+	if len(unset) == 0 {
 		return true
 	}
 	if !h.guard.LoggedIn(w, r, access.Write) {
@@ -262,55 +270,79 @@ func (h *secretStore) setDefaultOwner(w http.ResponseWriter, r *http.Request, ca
 		h.guard.Forbid(w, r, "%s", errs.Text(err))
 		return false
 	}
-	if put != nil {
-		put.Principal = cmp.Or(put.Principal, &owner)
-	}
-	if remove != nil {
-		remove.Principal = cmp.Or(remove.Principal, &owner)
+	for _, principal := range unset {
+		*principal = &owner
 	}
 	return true
 }
 
 func isSecretChange(c *master.Call) bool {
-	return c.GetType() == master.Call_PUT_SECRET || c.GetType() == master.Call_REMOVE_SECRET
+	return c.GetType() == master.Call_PUT_SECRET || c.GetType() == master.Call_PUT_SECRETS || c.GetType() == master.Call_REMOVE_SECRET
 }
 
-// changeSecret answers PUT_SECRET and REMOVE_SECRET. The call must already be authorized.
+// changeSecret answers PUT_SECRET, PUT_SECRETS and REMOVE_SECRET. The call must already be authorized.
 func (h *secretStore) changeSecret(w http.ResponseWriter, r *http.Request, call *master.Call) {
-	// Prepare a removal. For PUT_SECRET, id, change and err are all replaced below.
-	id := vault.ID{Principal: call.GetRemoveSecret().GetPrincipal(), Name: call.GetRemoveSecret().GetName()}
-	change := func(v *vault.Vault) (registry.Change, error) { return v.Remove(id) }
-	_, err := h.sealKey() // without a key, removal is unsupported too
-	if put := call.GetPutSecret(); call.GetType() == master.Call_PUT_SECRET {
-		id = vault.ID{Principal: put.GetPrincipal(), Name: put.GetName()}
-		var s *stored.Secret
-		s, err = h.seal(id, put.GetValue(), put.GetPlain())
-		change = func(v *vault.Vault) (registry.Change, error) { return v.Put(s) }
+	puts, isRemoval := call.GetPutSecrets(), call.GetType() == master.Call_REMOVE_SECRET
+	if call.GetType() == master.Call_PUT_SECRET {
+		puts = []*master.Call_PutSecret{call.GetPutSecret()}
 	}
-	if !h.guard.AllowChange(w, r, access.Input{Team: teams.Of(id.Principal), Kind: access.SecretInput, Name: id.Name}) {
-		return
+	var ids []vault.ID
+	for _, put := range puts {
+		ids = append(ids, vault.ID{Principal: put.GetPrincipal(), Name: put.GetName()})
 	}
-	if err == nil && call.GetType() == master.Call_REMOVE_SECRET && !call.GetRemoveSecret().GetForce() {
-		err = h.guard.CheckUnused(r.Context(), guard.Caller(r.Context()), teams.Of(id.Principal), access.SecretInput, id.Name)
-		if errors.Is(err, errs.Unavailable) {
-			w.Header().Set("Retry-After", "1") // nothing has changed
+	if isRemoval {
+		ids = []vault.ID{{Principal: call.GetRemoveSecret().GetPrincipal(), Name: call.GetRemoveSecret().GetName()}}
+	}
+	for _, id := range ids {
+		if !h.guard.AllowChange(w, r, access.Input{Team: teams.Of(id.Principal), Kind: access.SecretInput, Name: id.Name}) {
+			return
 		}
 	}
-	if err == nil {
-		err = h.loop().WithVault(guard.Account(r.Context()), func(v *vault.Vault) ([]registry.Change, error) {
-			c, err := change(v)
-			if err != nil {
-				return nil, err
-			}
-			return []registry.Change{c}, nil
-		})
+	_, err := h.sealKey() // without a key, removal is unsupported too
+	if err == nil && isRemoval {
+		err = h.remove(w, r, ids[0], call.GetRemoveSecret().GetForce())
+	} else if err == nil {
+		err = h.put(r, ids, puts)
 	}
 	if err != nil {
 		Fail(w, err)
 		return
 	}
-	h.guard.AuditChange(r, fmt.Sprintf("%s %s", call.GetType(), id))
+	for _, id := range ids {
+		h.guard.AuditChange(r, fmt.Sprintf("%s %s", call.GetType(), id))
+	}
 	w.WriteHeader(http.StatusOK)
+}
+
+// put stores some secrets, whose IDs are ids, in one change of the registry.
+func (h *secretStore) put(r *http.Request, ids []vault.ID, puts []*master.Call_PutSecret) (err error) {
+	sealed := make([]*stored.Secret, len(puts))
+	for i, put := range puts {
+		if sealed[i], err = h.seal(ids[i], put.GetValue(), put.GetPlain()); err != nil {
+			return err
+		}
+	}
+	return h.loop().WithVault(guard.Account(r.Context()), func(v *vault.Vault) ([]registry.Change, error) { return v.PutAll(sealed) })
+}
+
+// remove removes a secret. Without force, it refuses one that a service needs.
+func (h *secretStore) remove(w http.ResponseWriter, r *http.Request, id vault.ID, force bool) error {
+	if !force {
+		err := h.guard.CheckUnused(r.Context(), guard.Caller(r.Context()), teams.Of(id.Principal), access.SecretInput, id.Name)
+		if errors.Is(err, errs.Unavailable) {
+			w.Header().Set("Retry-After", "1") // nothing has changed
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return h.loop().WithVault(guard.Account(r.Context()), func(v *vault.Vault) ([]registry.Change, error) {
+		c, err := v.Remove(id)
+		if err != nil {
+			return nil, err
+		}
+		return []registry.Change{c}, nil
+	})
 }
 
 // seal validates and encrypts a secret, and returns the record to store in the registry. If plain is set, the record also contains

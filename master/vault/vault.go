@@ -84,6 +84,27 @@ func (v *Vault) Put(s *pb.Secret) (registry.Change, error) {
 	return registry.Secret(s.GetPrincipal(), s.GetName(), s), nil
 }
 
+// PutAll is like Put for several secrets. After an error, it has stored none of them.
+func (v *Vault) PutAll(all []*pb.Secret) (changes []registry.Change, err error) {
+	var replaced []*pb.Secret // for each change; nil if its secret is new
+	for _, s := range all {
+		old := v.secrets[idOf(s)]
+		change, err := v.Put(s)
+		if err == nil {
+			changes, replaced = append(changes, change), append(replaced, old)
+			continue
+		}
+		for i, old := range slices.Backward(replaced) {
+			v.drop(idOf(all[i]))
+			if old != nil {
+				v.set(old)
+			}
+		}
+		return nil, err
+	}
+	return changes, nil
+}
+
 // Remove removes a secret. It returns the change that removes it from the registry.
 //
 // Errors: errs.NotFound.

@@ -99,3 +99,19 @@ func TestSpace(t *testing.T) {
 		t.Errorf("after %d secrets of one principal, want 15, another gets %v", n, err)
 	}
 }
+
+// TestPutAll checks that secrets which don't all fit change nothing, and use up none of the limit.
+func TestPutAll(t *testing.T) {
+	v := vault.New([]*pb.Secret{{Principal: "web", Name: "s0", Sealed: []byte("old")}}, nil)
+	var all []*pb.Secret
+	for i := range perAccount + 1 {
+		all = append(all, &pb.Secret{Principal: "web", Name: fmt.Sprint("s", i), Sealed: []byte("new")})
+	}
+	changes, err := v.PutAll(all)
+	if left := v.All(); !errors.Is(err, errs.Exhausted) || changes != nil || len(left) != 1 || string(left[0].GetSealed()) != "old" {
+		t.Fatalf("got %d changes and %v; %d secrets are left", len(changes), err, len(left))
+	}
+	if changes, err := v.PutAll(all[:perAccount]); err != nil || len(changes) != perAccount {
+		t.Errorf("got %d changes and %v", len(changes), err)
+	}
+}

@@ -98,6 +98,8 @@ const (
 	Call_GET_SECRETS Call_Type = 1006
 	// A mezzo extension: removes a secret. 404 if there is none.
 	Call_REMOVE_SECRET Call_Type = 1007
+	// Stores several secrets: all of them, or none. A mezzo extension.
+	Call_PUT_SECRETS Call_Type = 1008
 	// A mezzo extension: returns the state of the machines' certificates.
 	Call_GET_AUTHORITY Call_Type = 1010
 	// A mezzo extension.
@@ -158,6 +160,7 @@ var (
 		1005: "PUT_SECRET",
 		1006: "GET_SECRETS",
 		1007: "REMOVE_SECRET",
+		1008: "PUT_SECRETS",
 		1010: "GET_AUTHORITY",
 		1011: "ROTATE_AUTHORITY",
 		1012: "REVOKE_MACHINE",
@@ -211,6 +214,7 @@ var (
 		"PUT_SECRET":                  1005,
 		"GET_SECRETS":                 1006,
 		"REMOVE_SECRET":               1007,
+		"PUT_SECRETS":                 1008,
 		"GET_AUTHORITY":               1010,
 		"ROTATE_AUTHORITY":            1011,
 		"REVOKE_MACHINE":              1012,
@@ -513,6 +517,7 @@ type Call struct {
 	PutSecret       *Call_PutSecret       `protobuf:"bytes,1005,opt,name=put_secret,json=putSecret" json:"put_secret,omitempty"`
 	// A mezzo extension.
 	RemoveSecret  *Call_RemoveSecret `protobuf:"bytes,1007,opt,name=remove_secret,json=removeSecret" json:"remove_secret,omitempty"`
+	PutSecrets    []*Call_PutSecret  `protobuf:"bytes,1008,rep,name=put_secrets,json=putSecrets" json:"put_secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -762,6 +767,13 @@ func (x *Call) GetPutSecret() *Call_PutSecret {
 func (x *Call) GetRemoveSecret() *Call_RemoveSecret {
 	if x != nil {
 		return x.RemoveSecret
+	}
+	return nil
+}
+
+func (x *Call) GetPutSecrets() []*Call_PutSecret {
+	if x != nil {
+		return x.PutSecrets
 	}
 	return nil
 }
@@ -5861,7 +5873,7 @@ var File_mesos_v1_master_master_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\n" +
-	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x1ewire/condition/condition.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1awire/history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x16wire/usage/usage.proto\"\xc50\n" +
+	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x1ewire/condition/condition.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1awire/history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x16wire/usage/usage.proto\"\x9a1\n" +
 	"\x04Call\x12.\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1a.mesos.v1.master.Call.TypeR\x04type\x12A\n" +
 	"\vget_metrics\x18\x02 \x01(\v2 .mesos.v1.master.Call.GetMetricsR\n" +
@@ -5900,7 +5912,9 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\x11rotate_join_token\x18\xf5\a \x01(\v2%.mesos.v1.master.Call.RotateJoinTokenR\x0frotateJoinToken\x12?\n" +
 	"\n" +
 	"put_secret\x18\xed\a \x01(\v2\x1f.mesos.v1.master.Call.PutSecretR\tputSecret\x12H\n" +
-	"\rremove_secret\x18\xef\a \x01(\v2\".mesos.v1.master.Call.RemoveSecretR\fremoveSecret\x1ai\n" +
+	"\rremove_secret\x18\xef\a \x01(\v2\".mesos.v1.master.Call.RemoveSecretR\fremoveSecret\x12A\n" +
+	"\vput_secrets\x18\xf0\a \x03(\v2\x1f.mesos.v1.master.Call.PutSecretR\n" +
+	"putSecrets\x1ai\n" +
 	"\tPutSecret\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x12\n" +
 	"\x04name\x18\x02 \x02(\tR\x04name\x12\x14\n" +
@@ -5994,7 +6008,7 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\n" +
 	"GetHistory\x12-\n" +
 	"\x05query\x18\x01 \x01(\v2\x17.mezzo.history.v1.QueryR\x05query\x12.\n" +
-	"\tagent_ids\x18\x02 \x03(\v2\x11.mesos.v1.AgentIDR\bagentIds\"\xdb\a\n" +
+	"\tagent_ids\x18\x02 \x03(\v2\x11.mesos.v1.AgentIDR\bagentIds\"\xed\a\n" +
 	"\x04Type\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -6048,7 +6062,8 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\n" +
 	"PUT_SECRET\x10\xed\a\x12\x10\n" +
 	"\vGET_SECRETS\x10\xee\a\x12\x12\n" +
-	"\rREMOVE_SECRET\x10\xef\a\x12\x12\n" +
+	"\rREMOVE_SECRET\x10\xef\a\x12\x10\n" +
+	"\vPUT_SECRETS\x10\xf0\a\x12\x12\n" +
 	"\rGET_AUTHORITY\x10\xf2\a\x12\x15\n" +
 	"\x10ROTATE_AUTHORITY\x10\xf3\a\x12\x13\n" +
 	"\x0eREVOKE_MACHINE\x10\xf4\a\x12\x16\n" +
@@ -6555,182 +6570,183 @@ var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	34,  // 28: mesos.v1.master.Call.rotate_join_token:type_name -> mesos.v1.master.Call.RotateJoinToken
 	6,   // 29: mesos.v1.master.Call.put_secret:type_name -> mesos.v1.master.Call.PutSecret
 	7,   // 30: mesos.v1.master.Call.remove_secret:type_name -> mesos.v1.master.Call.RemoveSecret
-	1,   // 31: mesos.v1.master.Response.type:type_name -> mesos.v1.master.Response.Type
-	36,  // 32: mesos.v1.master.Response.get_health:type_name -> mesos.v1.master.Response.GetHealth
-	37,  // 33: mesos.v1.master.Response.get_flags:type_name -> mesos.v1.master.Response.GetFlags
-	38,  // 34: mesos.v1.master.Response.get_version:type_name -> mesos.v1.master.Response.GetVersion
-	39,  // 35: mesos.v1.master.Response.get_metrics:type_name -> mesos.v1.master.Response.GetMetrics
-	40,  // 36: mesos.v1.master.Response.get_logging_level:type_name -> mesos.v1.master.Response.GetLoggingLevel
-	41,  // 37: mesos.v1.master.Response.list_files:type_name -> mesos.v1.master.Response.ListFiles
-	42,  // 38: mesos.v1.master.Response.read_file:type_name -> mesos.v1.master.Response.ReadFile
-	43,  // 39: mesos.v1.master.Response.get_state:type_name -> mesos.v1.master.Response.GetState
-	44,  // 40: mesos.v1.master.Response.get_agents:type_name -> mesos.v1.master.Response.GetAgents
-	45,  // 41: mesos.v1.master.Response.get_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks
-	46,  // 42: mesos.v1.master.Response.get_executors:type_name -> mesos.v1.master.Response.GetExecutors
-	47,  // 43: mesos.v1.master.Response.get_tasks:type_name -> mesos.v1.master.Response.GetTasks
-	48,  // 44: mesos.v1.master.Response.get_roles:type_name -> mesos.v1.master.Response.GetRoles
-	49,  // 45: mesos.v1.master.Response.get_weights:type_name -> mesos.v1.master.Response.GetWeights
-	50,  // 46: mesos.v1.master.Response.get_master:type_name -> mesos.v1.master.Response.GetMaster
-	51,  // 47: mesos.v1.master.Response.get_maintenance_status:type_name -> mesos.v1.master.Response.GetMaintenanceStatus
-	52,  // 48: mesos.v1.master.Response.get_maintenance_schedule:type_name -> mesos.v1.master.Response.GetMaintenanceSchedule
-	53,  // 49: mesos.v1.master.Response.get_quota:type_name -> mesos.v1.master.Response.GetQuota
-	54,  // 50: mesos.v1.master.Response.get_operations:type_name -> mesos.v1.master.Response.GetOperations
-	83,  // 51: mesos.v1.master.Response.get_usage:type_name -> mezzo.usage.v1.Cluster
-	58,  // 52: mesos.v1.master.Response.explain:type_name -> mesos.v1.master.Response.Explain
-	59,  // 53: mesos.v1.master.Response.get_history:type_name -> mesos.v1.master.Response.GetHistory
-	55,  // 54: mesos.v1.master.Response.get_authority:type_name -> mesos.v1.master.Response.GetAuthority
-	56,  // 55: mesos.v1.master.Response.revoke_machine:type_name -> mesos.v1.master.Response.RevokeMachine
-	57,  // 56: mesos.v1.master.Response.rotate_join_token:type_name -> mesos.v1.master.Response.RotateJoinToken
-	60,  // 57: mesos.v1.master.Response.get_secrets:type_name -> mesos.v1.master.Response.GetSecrets
-	2,   // 58: mesos.v1.master.Event.type:type_name -> mesos.v1.master.Event.Type
-	75,  // 59: mesos.v1.master.Event.subscribed:type_name -> mesos.v1.master.Event.Subscribed
-	76,  // 60: mesos.v1.master.Event.task_added:type_name -> mesos.v1.master.Event.TaskAdded
-	77,  // 61: mesos.v1.master.Event.task_updated:type_name -> mesos.v1.master.Event.TaskUpdated
-	78,  // 62: mesos.v1.master.Event.agent_added:type_name -> mesos.v1.master.Event.AgentAdded
-	79,  // 63: mesos.v1.master.Event.agent_removed:type_name -> mesos.v1.master.Event.AgentRemoved
-	80,  // 64: mesos.v1.master.Event.framework_added:type_name -> mesos.v1.master.Event.FrameworkAdded
-	81,  // 65: mesos.v1.master.Event.framework_updated:type_name -> mesos.v1.master.Event.FrameworkUpdated
-	82,  // 66: mesos.v1.master.Event.framework_removed:type_name -> mesos.v1.master.Event.FrameworkRemoved
-	84,  // 67: mesos.v1.master.Call.GetMetrics.timeout:type_name -> mesos.v1.DurationInfo
-	84,  // 68: mesos.v1.master.Call.SetLoggingLevel.duration:type_name -> mesos.v1.DurationInfo
-	85,  // 69: mesos.v1.master.Call.UpdateWeights.weight_infos:type_name -> mesos.v1.WeightInfo
-	86,  // 70: mesos.v1.master.Call.ReserveResources.agent_id:type_name -> mesos.v1.AgentID
-	87,  // 71: mesos.v1.master.Call.ReserveResources.resources:type_name -> mesos.v1.Resource
-	87,  // 72: mesos.v1.master.Call.ReserveResources.source:type_name -> mesos.v1.Resource
-	86,  // 73: mesos.v1.master.Call.UnreserveResources.agent_id:type_name -> mesos.v1.AgentID
-	87,  // 74: mesos.v1.master.Call.UnreserveResources.resources:type_name -> mesos.v1.Resource
-	86,  // 75: mesos.v1.master.Call.CreateVolumes.agent_id:type_name -> mesos.v1.AgentID
-	87,  // 76: mesos.v1.master.Call.CreateVolumes.volumes:type_name -> mesos.v1.Resource
-	86,  // 77: mesos.v1.master.Call.DestroyVolumes.agent_id:type_name -> mesos.v1.AgentID
-	87,  // 78: mesos.v1.master.Call.DestroyVolumes.volumes:type_name -> mesos.v1.Resource
-	88,  // 79: mesos.v1.master.Call.UpdateMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
-	89,  // 80: mesos.v1.master.Call.StartMaintenance.machines:type_name -> mesos.v1.MachineID
-	89,  // 81: mesos.v1.master.Call.StopMaintenance.machines:type_name -> mesos.v1.MachineID
-	90,  // 82: mesos.v1.master.Call.SetQuota.quota_request:type_name -> mesos.v1.quota.QuotaRequest
-	91,  // 83: mesos.v1.master.Call.Teardown.framework_id:type_name -> mesos.v1.FrameworkID
-	86,  // 84: mesos.v1.master.Call.MarkAgentGone.agent_id:type_name -> mesos.v1.AgentID
-	86,  // 85: mesos.v1.master.Call.GrowVolume.agent_id:type_name -> mesos.v1.AgentID
-	87,  // 86: mesos.v1.master.Call.GrowVolume.volume:type_name -> mesos.v1.Resource
-	87,  // 87: mesos.v1.master.Call.GrowVolume.addition:type_name -> mesos.v1.Resource
-	86,  // 88: mesos.v1.master.Call.ShrinkVolume.agent_id:type_name -> mesos.v1.AgentID
-	87,  // 89: mesos.v1.master.Call.ShrinkVolume.volume:type_name -> mesos.v1.Resource
-	92,  // 90: mesos.v1.master.Call.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
-	93,  // 91: mesos.v1.master.Call.UpdateQuota.quota_configs:type_name -> mesos.v1.quota.QuotaConfig
-	86,  // 92: mesos.v1.master.Call.DrainAgent.agent_id:type_name -> mesos.v1.AgentID
-	94,  // 93: mesos.v1.master.Call.DrainAgent.max_grace_period:type_name -> google.protobuf.Duration
-	94,  // 94: mesos.v1.master.Call.DrainAgent.job_deadline:type_name -> google.protobuf.Duration
-	86,  // 95: mesos.v1.master.Call.DeactivateAgent.agent_id:type_name -> mesos.v1.AgentID
-	86,  // 96: mesos.v1.master.Call.ReactivateAgent.agent_id:type_name -> mesos.v1.AgentID
-	91,  // 97: mesos.v1.master.Call.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	95,  // 98: mesos.v1.master.Call.KillTask.task_id:type_name -> mesos.v1.TaskID
-	96,  // 99: mesos.v1.master.Call.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	91,  // 100: mesos.v1.master.Call.Explain.framework_id:type_name -> mesos.v1.FrameworkID
-	86,  // 101: mesos.v1.master.Call.Explain.agent_id:type_name -> mesos.v1.AgentID
-	94,  // 102: mesos.v1.master.Call.RotateAuthority.notice:type_name -> google.protobuf.Duration
-	97,  // 103: mesos.v1.master.Call.GetHistory.query:type_name -> mezzo.history.v1.Query
-	86,  // 104: mesos.v1.master.Call.GetHistory.agent_ids:type_name -> mesos.v1.AgentID
-	98,  // 105: mesos.v1.master.Response.GetFlags.flags:type_name -> mesos.v1.Flag
-	99,  // 106: mesos.v1.master.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
-	100, // 107: mesos.v1.master.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
-	101, // 108: mesos.v1.master.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
-	47,  // 109: mesos.v1.master.Response.GetState.get_tasks:type_name -> mesos.v1.master.Response.GetTasks
-	46,  // 110: mesos.v1.master.Response.GetState.get_executors:type_name -> mesos.v1.master.Response.GetExecutors
-	45,  // 111: mesos.v1.master.Response.GetState.get_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks
-	44,  // 112: mesos.v1.master.Response.GetState.get_agents:type_name -> mesos.v1.master.Response.GetAgents
-	61,  // 113: mesos.v1.master.Response.GetAgents.agents:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	102, // 114: mesos.v1.master.Response.GetAgents.recovered_agents:type_name -> mesos.v1.AgentInfo
-	62,  // 115: mesos.v1.master.Response.GetAgents.unreachable_agents:type_name -> mesos.v1.master.Response.GetAgents.UnreachableAgent
-	63,  // 116: mesos.v1.master.Response.GetAgents.suspect_agents:type_name -> mesos.v1.master.Response.GetAgents.SuspectAgent
-	86,  // 117: mesos.v1.master.Response.GetAgents.gone_agents:type_name -> mesos.v1.AgentID
-	64,  // 118: mesos.v1.master.Response.GetAgents.expired_agents:type_name -> mesos.v1.master.Response.GetAgents.ExpiredAgent
-	66,  // 119: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	66,  // 120: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	103, // 121: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
-	67,  // 122: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	67,  // 123: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	104, // 124: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
-	104, // 125: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
-	104, // 126: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
-	104, // 127: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
-	104, // 128: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
-	105, // 129: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
-	85,  // 130: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
-	106, // 131: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
-	107, // 132: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
-	88,  // 133: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
-	108, // 134: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
-	109, // 135: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
-	68,  // 136: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
-	69,  // 137: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	110, // 138: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
-	69,  // 139: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	71,  // 140: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
-	91,  // 141: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
-	110, // 142: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
-	72,  // 143: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
-	111, // 144: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
-	73,  // 145: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
-	74,  // 146: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
-	102, // 147: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
-	110, // 148: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
-	110, // 149: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
-	87,  // 150: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
-	87,  // 151: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
-	87,  // 152: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
-	112, // 153: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	65,  // 154: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
-	113, // 155: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
-	110, // 156: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
-	114, // 157: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
-	115, // 158: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
-	110, // 159: mesos.v1.master.Response.GetAgents.Agent.disk_reverted:type_name -> mesos.v1.TimeInfo
-	86,  // 160: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
-	110, // 161: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
-	113, // 162: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
-	110, // 163: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	86,  // 164: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
-	110, // 165: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	86,  // 166: mesos.v1.master.Response.GetAgents.ExpiredAgent.agent_id:type_name -> mesos.v1.AgentID
-	116, // 167: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
-	87,  // 168: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
-	103, // 169: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	110, // 170: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
-	110, // 171: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
-	110, // 172: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
-	117, // 173: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
-	118, // 174: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
-	87,  // 175: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
-	87,  // 176: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
-	119, // 177: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	120, // 178: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
-	110, // 179: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
-	121, // 180: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
-	86,  // 181: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
-	110, // 182: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
-	110, // 183: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
-	86,  // 184: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
-	110, // 185: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
-	120, // 186: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
-	70,  // 187: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
-	91,  // 188: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
-	110, // 189: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
-	86,  // 190: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
-	110, // 191: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
-	43,  // 192: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
-	104, // 193: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
-	91,  // 194: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
-	122, // 195: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
-	123, // 196: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
-	61,  // 197: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	86,  // 198: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
-	66,  // 199: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	66,  // 200: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	103, // 201: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
-	202, // [202:202] is the sub-list for method output_type
-	202, // [202:202] is the sub-list for method input_type
-	202, // [202:202] is the sub-list for extension type_name
-	202, // [202:202] is the sub-list for extension extendee
-	0,   // [0:202] is the sub-list for field type_name
+	6,   // 31: mesos.v1.master.Call.put_secrets:type_name -> mesos.v1.master.Call.PutSecret
+	1,   // 32: mesos.v1.master.Response.type:type_name -> mesos.v1.master.Response.Type
+	36,  // 33: mesos.v1.master.Response.get_health:type_name -> mesos.v1.master.Response.GetHealth
+	37,  // 34: mesos.v1.master.Response.get_flags:type_name -> mesos.v1.master.Response.GetFlags
+	38,  // 35: mesos.v1.master.Response.get_version:type_name -> mesos.v1.master.Response.GetVersion
+	39,  // 36: mesos.v1.master.Response.get_metrics:type_name -> mesos.v1.master.Response.GetMetrics
+	40,  // 37: mesos.v1.master.Response.get_logging_level:type_name -> mesos.v1.master.Response.GetLoggingLevel
+	41,  // 38: mesos.v1.master.Response.list_files:type_name -> mesos.v1.master.Response.ListFiles
+	42,  // 39: mesos.v1.master.Response.read_file:type_name -> mesos.v1.master.Response.ReadFile
+	43,  // 40: mesos.v1.master.Response.get_state:type_name -> mesos.v1.master.Response.GetState
+	44,  // 41: mesos.v1.master.Response.get_agents:type_name -> mesos.v1.master.Response.GetAgents
+	45,  // 42: mesos.v1.master.Response.get_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks
+	46,  // 43: mesos.v1.master.Response.get_executors:type_name -> mesos.v1.master.Response.GetExecutors
+	47,  // 44: mesos.v1.master.Response.get_tasks:type_name -> mesos.v1.master.Response.GetTasks
+	48,  // 45: mesos.v1.master.Response.get_roles:type_name -> mesos.v1.master.Response.GetRoles
+	49,  // 46: mesos.v1.master.Response.get_weights:type_name -> mesos.v1.master.Response.GetWeights
+	50,  // 47: mesos.v1.master.Response.get_master:type_name -> mesos.v1.master.Response.GetMaster
+	51,  // 48: mesos.v1.master.Response.get_maintenance_status:type_name -> mesos.v1.master.Response.GetMaintenanceStatus
+	52,  // 49: mesos.v1.master.Response.get_maintenance_schedule:type_name -> mesos.v1.master.Response.GetMaintenanceSchedule
+	53,  // 50: mesos.v1.master.Response.get_quota:type_name -> mesos.v1.master.Response.GetQuota
+	54,  // 51: mesos.v1.master.Response.get_operations:type_name -> mesos.v1.master.Response.GetOperations
+	83,  // 52: mesos.v1.master.Response.get_usage:type_name -> mezzo.usage.v1.Cluster
+	58,  // 53: mesos.v1.master.Response.explain:type_name -> mesos.v1.master.Response.Explain
+	59,  // 54: mesos.v1.master.Response.get_history:type_name -> mesos.v1.master.Response.GetHistory
+	55,  // 55: mesos.v1.master.Response.get_authority:type_name -> mesos.v1.master.Response.GetAuthority
+	56,  // 56: mesos.v1.master.Response.revoke_machine:type_name -> mesos.v1.master.Response.RevokeMachine
+	57,  // 57: mesos.v1.master.Response.rotate_join_token:type_name -> mesos.v1.master.Response.RotateJoinToken
+	60,  // 58: mesos.v1.master.Response.get_secrets:type_name -> mesos.v1.master.Response.GetSecrets
+	2,   // 59: mesos.v1.master.Event.type:type_name -> mesos.v1.master.Event.Type
+	75,  // 60: mesos.v1.master.Event.subscribed:type_name -> mesos.v1.master.Event.Subscribed
+	76,  // 61: mesos.v1.master.Event.task_added:type_name -> mesos.v1.master.Event.TaskAdded
+	77,  // 62: mesos.v1.master.Event.task_updated:type_name -> mesos.v1.master.Event.TaskUpdated
+	78,  // 63: mesos.v1.master.Event.agent_added:type_name -> mesos.v1.master.Event.AgentAdded
+	79,  // 64: mesos.v1.master.Event.agent_removed:type_name -> mesos.v1.master.Event.AgentRemoved
+	80,  // 65: mesos.v1.master.Event.framework_added:type_name -> mesos.v1.master.Event.FrameworkAdded
+	81,  // 66: mesos.v1.master.Event.framework_updated:type_name -> mesos.v1.master.Event.FrameworkUpdated
+	82,  // 67: mesos.v1.master.Event.framework_removed:type_name -> mesos.v1.master.Event.FrameworkRemoved
+	84,  // 68: mesos.v1.master.Call.GetMetrics.timeout:type_name -> mesos.v1.DurationInfo
+	84,  // 69: mesos.v1.master.Call.SetLoggingLevel.duration:type_name -> mesos.v1.DurationInfo
+	85,  // 70: mesos.v1.master.Call.UpdateWeights.weight_infos:type_name -> mesos.v1.WeightInfo
+	86,  // 71: mesos.v1.master.Call.ReserveResources.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 72: mesos.v1.master.Call.ReserveResources.resources:type_name -> mesos.v1.Resource
+	87,  // 73: mesos.v1.master.Call.ReserveResources.source:type_name -> mesos.v1.Resource
+	86,  // 74: mesos.v1.master.Call.UnreserveResources.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 75: mesos.v1.master.Call.UnreserveResources.resources:type_name -> mesos.v1.Resource
+	86,  // 76: mesos.v1.master.Call.CreateVolumes.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 77: mesos.v1.master.Call.CreateVolumes.volumes:type_name -> mesos.v1.Resource
+	86,  // 78: mesos.v1.master.Call.DestroyVolumes.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 79: mesos.v1.master.Call.DestroyVolumes.volumes:type_name -> mesos.v1.Resource
+	88,  // 80: mesos.v1.master.Call.UpdateMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
+	89,  // 81: mesos.v1.master.Call.StartMaintenance.machines:type_name -> mesos.v1.MachineID
+	89,  // 82: mesos.v1.master.Call.StopMaintenance.machines:type_name -> mesos.v1.MachineID
+	90,  // 83: mesos.v1.master.Call.SetQuota.quota_request:type_name -> mesos.v1.quota.QuotaRequest
+	91,  // 84: mesos.v1.master.Call.Teardown.framework_id:type_name -> mesos.v1.FrameworkID
+	86,  // 85: mesos.v1.master.Call.MarkAgentGone.agent_id:type_name -> mesos.v1.AgentID
+	86,  // 86: mesos.v1.master.Call.GrowVolume.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 87: mesos.v1.master.Call.GrowVolume.volume:type_name -> mesos.v1.Resource
+	87,  // 88: mesos.v1.master.Call.GrowVolume.addition:type_name -> mesos.v1.Resource
+	86,  // 89: mesos.v1.master.Call.ShrinkVolume.agent_id:type_name -> mesos.v1.AgentID
+	87,  // 90: mesos.v1.master.Call.ShrinkVolume.volume:type_name -> mesos.v1.Resource
+	92,  // 91: mesos.v1.master.Call.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
+	93,  // 92: mesos.v1.master.Call.UpdateQuota.quota_configs:type_name -> mesos.v1.quota.QuotaConfig
+	86,  // 93: mesos.v1.master.Call.DrainAgent.agent_id:type_name -> mesos.v1.AgentID
+	94,  // 94: mesos.v1.master.Call.DrainAgent.max_grace_period:type_name -> google.protobuf.Duration
+	94,  // 95: mesos.v1.master.Call.DrainAgent.job_deadline:type_name -> google.protobuf.Duration
+	86,  // 96: mesos.v1.master.Call.DeactivateAgent.agent_id:type_name -> mesos.v1.AgentID
+	86,  // 97: mesos.v1.master.Call.ReactivateAgent.agent_id:type_name -> mesos.v1.AgentID
+	91,  // 98: mesos.v1.master.Call.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	95,  // 99: mesos.v1.master.Call.KillTask.task_id:type_name -> mesos.v1.TaskID
+	96,  // 100: mesos.v1.master.Call.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	91,  // 101: mesos.v1.master.Call.Explain.framework_id:type_name -> mesos.v1.FrameworkID
+	86,  // 102: mesos.v1.master.Call.Explain.agent_id:type_name -> mesos.v1.AgentID
+	94,  // 103: mesos.v1.master.Call.RotateAuthority.notice:type_name -> google.protobuf.Duration
+	97,  // 104: mesos.v1.master.Call.GetHistory.query:type_name -> mezzo.history.v1.Query
+	86,  // 105: mesos.v1.master.Call.GetHistory.agent_ids:type_name -> mesos.v1.AgentID
+	98,  // 106: mesos.v1.master.Response.GetFlags.flags:type_name -> mesos.v1.Flag
+	99,  // 107: mesos.v1.master.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
+	100, // 108: mesos.v1.master.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
+	101, // 109: mesos.v1.master.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
+	47,  // 110: mesos.v1.master.Response.GetState.get_tasks:type_name -> mesos.v1.master.Response.GetTasks
+	46,  // 111: mesos.v1.master.Response.GetState.get_executors:type_name -> mesos.v1.master.Response.GetExecutors
+	45,  // 112: mesos.v1.master.Response.GetState.get_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks
+	44,  // 113: mesos.v1.master.Response.GetState.get_agents:type_name -> mesos.v1.master.Response.GetAgents
+	61,  // 114: mesos.v1.master.Response.GetAgents.agents:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	102, // 115: mesos.v1.master.Response.GetAgents.recovered_agents:type_name -> mesos.v1.AgentInfo
+	62,  // 116: mesos.v1.master.Response.GetAgents.unreachable_agents:type_name -> mesos.v1.master.Response.GetAgents.UnreachableAgent
+	63,  // 117: mesos.v1.master.Response.GetAgents.suspect_agents:type_name -> mesos.v1.master.Response.GetAgents.SuspectAgent
+	86,  // 118: mesos.v1.master.Response.GetAgents.gone_agents:type_name -> mesos.v1.AgentID
+	64,  // 119: mesos.v1.master.Response.GetAgents.expired_agents:type_name -> mesos.v1.master.Response.GetAgents.ExpiredAgent
+	66,  // 120: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	66,  // 121: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	103, // 122: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
+	67,  // 123: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	67,  // 124: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	104, // 125: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
+	104, // 126: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
+	104, // 127: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
+	104, // 128: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
+	104, // 129: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
+	105, // 130: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
+	85,  // 131: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
+	106, // 132: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
+	107, // 133: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
+	88,  // 134: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
+	108, // 135: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
+	109, // 136: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
+	68,  // 137: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
+	69,  // 138: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	110, // 139: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
+	69,  // 140: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	71,  // 141: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
+	91,  // 142: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
+	110, // 143: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
+	72,  // 144: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
+	111, // 145: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
+	73,  // 146: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
+	74,  // 147: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
+	102, // 148: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
+	110, // 149: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
+	110, // 150: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
+	87,  // 151: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
+	87,  // 152: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
+	87,  // 153: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
+	112, // 154: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	65,  // 155: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
+	113, // 156: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
+	110, // 157: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
+	114, // 158: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
+	115, // 159: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
+	110, // 160: mesos.v1.master.Response.GetAgents.Agent.disk_reverted:type_name -> mesos.v1.TimeInfo
+	86,  // 161: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
+	110, // 162: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
+	113, // 163: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
+	110, // 164: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	86,  // 165: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
+	110, // 166: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	86,  // 167: mesos.v1.master.Response.GetAgents.ExpiredAgent.agent_id:type_name -> mesos.v1.AgentID
+	116, // 168: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
+	87,  // 169: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
+	103, // 170: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	110, // 171: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
+	110, // 172: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
+	110, // 173: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
+	117, // 174: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
+	118, // 175: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
+	87,  // 176: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
+	87,  // 177: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
+	119, // 178: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	120, // 179: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
+	110, // 180: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
+	121, // 181: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
+	86,  // 182: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
+	110, // 183: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
+	110, // 184: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
+	86,  // 185: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
+	110, // 186: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
+	120, // 187: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
+	70,  // 188: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
+	91,  // 189: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
+	110, // 190: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
+	86,  // 191: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
+	110, // 192: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
+	43,  // 193: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
+	104, // 194: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
+	91,  // 195: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
+	122, // 196: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
+	123, // 197: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
+	61,  // 198: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	86,  // 199: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
+	66,  // 200: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	66,  // 201: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	103, // 202: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
+	203, // [203:203] is the sub-list for method output_type
+	203, // [203:203] is the sub-list for method input_type
+	203, // [203:203] is the sub-list for extension type_name
+	203, // [203:203] is the sub-list for extension extendee
+	0,   // [0:203] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_master_master_proto_init() }
