@@ -36,7 +36,7 @@ const historyResponse = `{"type":"GET_HISTORY","get_history":{"records":[
    "statuses":[{"task_id":{"value":"greedy-4444"},"state":"TASK_FAILED","timestamp":1799740800}]}}],
  "unheard":[{"agent_id":{"value":"a9"},"hostname":"host9","why":"it is unreachable"}],"unheard_count":2}}`
 
-const incompleteWarning = "mezzo: this may be incomplete. Some agents did not send their records of ended tasks: host9 (it is unreachable), 1 more.\n"
+const incompleteError = "this may be incomplete. Some agents did not send their records of ended tasks: host9 (it is unreachable), 1 more."
 
 // historyCluster returns a fake cluster that serves historyResponse and clusterState (read_test.go).
 // The latter contains the active tasks web-1111 and web-2222, and the ended tasks done-3333 and
@@ -50,10 +50,14 @@ func historyCluster(t *testing.T) *cluster {
 }
 
 // TestPsSince checks that `ps --since` includes tasks from the history, omits tasks that ended
-// earlier, and warns about agents that did not respond.
+// earlier, and fails after its table, because some agents did not respond.
 func TestPsSince(t *testing.T) {
 	c := historyCluster(t)
 	r := c.run("ps", "--since=24h")
+	if r.code != 1 || r.err == nil || r.err.Error() != incompleteError {
+		t.Errorf("got the exit code %d and %v, want %q", r.code, r.err, incompleteError)
+	}
+	r.code, r.err = 0, nil
 	wantOutput(t, r, `
 TASK       STATE     AGE   CPUS  MEM     AGENT  FRAMEWORK      MESSAGE
 web-2222   RUNNING   99s   0.5   64MiB   host1  mezzo run web  -
@@ -62,9 +66,6 @@ done-3333  FINISHED  2h0m  0     0B      host1  mezzo run web  -
 web-0001   FINISHED  2h0m  0     0B      host7  mezzo run web  -
 web-0002   FAILED    11m   0     32MiB   host1  mezzo run web  Memory limit exceeded
 `)
-	if r.stderr != incompleteWarning {
-		t.Errorf("stderr = %q, want %q", r.stderr, incompleteWarning)
-	}
 	r = c.run("ps", "--since=24h", "-o", "json")
 	if !strings.Contains(r.stdout, `"web-0002"`) {
 		t.Errorf("-o json lacks web-0002: %v\n%s", r.err, r.stdout)

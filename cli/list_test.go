@@ -5,7 +5,6 @@ package cli_test
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -325,8 +324,10 @@ func TestSameRows(t *testing.T) {
 		{"volumes --filter=shop", 2, "name", "volumes?q=shop", "shop_data"}, // its host is "host7 (away)"
 	} {
 		table, asJSON := c.run(strings.Fields(tc.line)...), c.run(strings.Fields(tc.line+" -o json")...)
-		if err := errors.Join(table.err, asJSON.err); err != nil {
-			t.Fatalf("%s: %v", tc.line, err)
+		for _, err := range []error{table.err, asJSON.err} { // One agent has not reregistered, so its tasks are missing.
+			if (err != nil) != strings.HasPrefix(tc.line, "ps") || err != nil && !strings.Contains(err.Error(), "may be incomplete") {
+				t.Fatalf("%s: %v", tc.line, err)
+			}
 		}
 		want := strings.Fields(tc.want)
 		if a, b := columnOf(table.stdout, tc.column), fieldOf(t, asJSON.stdout, tc.field); !slices.Equal(a, want) || !slices.Equal(b, want) {

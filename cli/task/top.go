@@ -61,10 +61,11 @@ func TopCommand(d cmdutil.Deps) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			defer u.reportMissing(op.Progress)
-			if o.JSON() {
+			if o.JSON() { // it shows what the lists lack
+				op.NoteIncomplete(u.Tasks.Incomplete)
 				return op.PrintAny(u)
 			}
+			defer u.reportMissing(op.Progress)
 			return u.print(d.Stdout)
 		}
 		show := func(w io.Writer) error {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
@@ -178,6 +179,9 @@ func askAgentsForVolumes(
 	for i, a := range agents {
 		if problems[i] != nil {
 			op.Progress("volumes of agent %s: %v", output.OneLine(a.Host), problems[i])
+		}
+		if problems[i] != nil && others && !errors.Is(problems[i], errs.Forbidden) { // otherwise only sizes are missing
+			list.Incomplete = cmp.Or(list.Incomplete, "Some agents did not list their volumes.")
 		}
 		for _, v := range answers[i].GetGetVolumes().GetVolumes() {
 			row := dockerVolume(&a, v)

@@ -194,7 +194,9 @@ func OperatorCommand(
 		if err != nil {
 			return err
 		}
-		return Interruptibly(cmd.Context(), d, func(ctx context.Context) error { return WithoutGuess(cmd, run(ctx, op, &o, args)) })
+		return Interruptibly(cmd.Context(), d, func(ctx context.Context) error {
+			return WithoutGuess(cmd, op.orIncomplete(run(ctx, op, &o, args)))
+		})
 	}
 	return cmd
 }

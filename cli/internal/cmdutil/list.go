@@ -80,9 +80,11 @@ func ReadRows[T any](ctx context.Context, op *Operator, f ListFlags, name string
 	return ReadList[T](ctx, op, name, filtered, int(min(f.limit, math.MaxInt32)))
 }
 
-// PrintList prints list as JSON, or its items with table. It then tells the user what the list lacks. noun names the items.
+// PrintList prints list as JSON, or its items with table. It then tells the user what the list lacks, and lets the command fail
+// if the cluster could not deliver all items. noun names the items.
 func PrintList[T any](op *Operator, o *Options, noun string, list *views.List[T], table func([]T) error) error {
-	defer ReportMissing(op.Progress, noun, list)
+	op.NoteIncomplete(list.Incomplete)
+	defer reportLimit(op.Progress, noun, list)
 	if o.JSON() {
 		return op.PrintAny(list)
 	}
@@ -91,10 +93,15 @@ func PrintList[T any](op *Operator, o *Options, noun string, list *views.List[T]
 
 // ReportMissing prints why list may lack items, if it may.
 func ReportMissing[T any](print func(format string, args ...any), noun string, list *views.List[T]) {
+	reportLimit(print, noun, list)
+	WarnIncomplete(print, list.Incomplete)
+}
+
+// reportLimit says so if --limit has left out items.
+func reportLimit[T any](print func(format string, args ...any), noun string, list *views.List[T]) {
 	if list.Next != "" {
 		print("this shows %d of %d %s; narrow the list with --filter, or show all with --limit=0", len(list.Items), list.Total, noun)
 	}
-	WarnIncomplete(print, list.Incomplete)
 }
 
 // WarnIncomplete prints the field Incomplete of an answer, unless it is empty.

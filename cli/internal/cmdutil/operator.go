@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -37,6 +38,8 @@ type Operator struct {
 	LeaderTimeout time.Duration // how long to wait for a leader
 	Out           io.Writer
 	Progress      func(format string, args ...any) // prints a progress line to stderr
+
+	lacks *atomic.Pointer[string] // what NoteIncomplete has got; copies of the Operator share it, and it may be nil
 }
 
 // NewOperator returns an Operator for the cluster that the flags, the environment or the current context name.
@@ -50,6 +53,7 @@ func NewOperator(flags ClusterFlags, d Deps) (*Operator, error) {
 		Flags: flags, Logins: d.Logins, membership: d.Membership, Masters: detector, ZooKeeper: zooKeeper,
 		LeaderTimeout: cmp.Or(d.LeaderTimeout, client.DefaultLeaderTimeout),
 		Out:           d.Stdout,
+		lacks:         &atomic.Pointer[string]{},
 		Progress:      func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) },
 	}
 	o.Client = client.New(client.Config{
@@ -162,10 +166,31 @@ func IsNotFound(err error) bool {
 	return errors.As(err, &statusErr) && statusErr.Status == http.StatusNotFound
 }
 
-// WarnIfIncomplete prints a warning and returns nil if err only reports that a list lacks some teams. Otherwise it returns err.
+// NoteIncomplete makes the command fail at its end, after it has printed what there is. why says what its answer lacks. An empty why
+// does nothing.
+func (o *Operator) NoteIncomplete(why string) {
+	if why != "" && o.lacks != nil {
+		o.lacks.CompareAndSwap(nil, &why)
+	}
+}
+
+// orIncomplete returns the error of a command that has returned err.
+func (o *Operator) orIncomplete(err error) error {
+	why := o.lacks.Load()
+	if why == nil {
+		return err
+	}
+	if err != nil { // The missing part may explain that error.
+		WarnIncomplete(o.Progress, *why)
+		return err
+	}
+	return fmt.Errorf("this may be incomplete. %s", output.OneLine(*why))
+}
+
+// WarnIfIncomplete calls op.NoteIncomplete and returns nil if err only reports that a list lacks some teams. Otherwise it returns err.
 func WarnIfIncomplete(op *Operator, err error) error {
 	if incomplete, ok := errors.AsType[*client.IncompleteError](err); ok {
-		op.Progress("warning: %s", output.OneLine(incomplete.Text))
+		op.NoteIncomplete(incomplete.Text)
 		return nil
 	}
 	return err

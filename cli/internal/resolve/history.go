@@ -51,7 +51,8 @@ func WithRecord(ctx context.Context, op *cmdutil.Operator, t *KnownTask) (*Known
 }
 
 // EndedTasks returns up to limit tasks that pass the filters in query, and have ended since a time, which may be zero. It
-// includes those that only the agents remember. The task that ended last comes first.
+// includes those that only the agents remember. The task that ended last comes first. If the caller wants all tasks, and an agent
+// does not answer, the command fails at its end.
 func EndedTasks(ctx context.Context, op *cmdutil.Operator, query url.Values, since time.Time, limit int) ([]views.Task, error) {
 	all := url.Values{"state": {"ended"}, "sort": {"-ended"}, "since": {TimeParameter(since)}, "records_since": {TimeParameter(since)}}
 	maps.Copy(all, query)
@@ -59,7 +60,9 @@ func EndedTasks(ctx context.Context, op *cmdutil.Operator, query url.Values, sin
 	if err != nil {
 		return nil, err
 	}
-	if limit == client.Everything || len(list.Items) < limit {
+	if limit == client.Everything {
+		op.NoteIncomplete(list.Incomplete)
+	} else if len(list.Items) < limit {
 		cmdutil.WarnIncomplete(op.Progress, list.Incomplete)
 	}
 	return list.Items, nil

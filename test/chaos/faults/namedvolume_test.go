@@ -50,7 +50,9 @@ func TestNamedVolume(t *testing.T) {
 			t.Helper()
 			c.Mezzo(run("cat /db/row", "-d", "--wait=0s", "--name="+name)...)
 			c.Until(name+" waits for the agent", func() bool {
-				return regexp.MustCompile(name + `-\w+ +WAITING .*volume db is on ` + host.Name + `, which is away`).MatchString(c.Mezzo("ps"))
+				ps := c.SpawnMezzo("ps")
+				ps.Wait() // it fails while a new leader has not heard from all agents
+				return regexp.MustCompile(name + `-\w+ +WAITING .*volume db is on ` + host.Name + `, which is away`).MatchString(ps.Output())
 			})
 		}
 		c.ScheduleMaintenance(host)

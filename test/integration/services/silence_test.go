@@ -65,8 +65,8 @@ func TestSilentAgents(t *testing.T) {
 		c.Mezzo("agents", "reactivate", "a2")
 		shows("ps", `shop.single\S+ .*UNKNOWN .*a2`)
 		// These commands name a suspect agent instead of waiting for it.
-		c.Client.Shell().Succeeds("mezzo ps --all", "a2 (it does not answer)")
-		c.Client.Shell().Succeeds("mezzo volumes --all", "agent a2: it does not answer the leader")
+		c.Client.Shell().Fails("mezzo ps --all", "a2 (it does not answer)")
+		c.Client.Shell().Fails("mezzo volumes --all", "agent a2: it does not answer the leader")
 		unknown := regexp.MustCompile(`(shop.single\S+) .*a2`).FindStringSubmatch(c.Mezzo("ps"))[1]
 		shows("describe task "+unknown, `Message: +its agent does not answer`)
 		shows("network services", `shop/single +\S+ +1/3`)

@@ -74,7 +74,7 @@ func TestHistory(t *testing.T) {
 		t.Errorf("drain: %s", out)
 	}
 
-	// Agents store the history, so `ps --all` must warn about an agent that is unreachable. When the
+	// Agents store the history, so `ps --all` must name an agent that is unreachable. When the
 	// agent returns, it is still drained.
 	agent.Kill()
 	awaitOutput("UNREACHABLE", "agents")
