@@ -272,8 +272,8 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	}
 	ctr := createRequest{
 		id: s.ID, image: base.img.Ref, spec: spec, users: users, sources: opened, staging: c.cfg.stagingDir(s.ID), labels: labels,
-		root:   base.root,
-		output: shim.Log{Sandbox: s.Sandbox, Rotation: c.cfg.Rotation, Cgroup: helpers, Stream: stream}, shimGroup: shimGroup(s),
+		root: base.root, shimGroup: shimGroup(s),
+		output: shim.Log{Sandbox: s.Sandbox, Rotation: s.KeepOutput.rotation(c.cfg.Rotation), Cgroup: helpers, Stream: stream},
 	}
 	ctr.final = withInit(ctr)
 	if err := c.authorize(s, base, ctr); err != nil {

@@ -66,6 +66,8 @@ type Spec struct {
 
 	// Stream, if not nil, also passes the output to a client, and can give the container input without a terminal.
 	Stream *Stream
+	// KeepOutput, if not nil, replaces Config.Rotation, because the output is a result.
+	KeepOutput *KeepOutput `json:",omitempty"`
 
 	// Sandbox is a directory on the host. A container with an image sees it at SandboxPath, and any
 	// other at its host path. Launch creates "stdout" and "stderr" there. It makes the container's

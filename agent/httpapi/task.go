@@ -19,6 +19,7 @@ import (
 	"mezzo/api/mezzo/web"
 	"mezzo/api/wire/history"
 	"mezzo/internal/httpserve"
+	"mezzo/internal/tasktool"
 	"mezzo/internal/tenantfs/files"
 )
 
@@ -31,6 +32,7 @@ type namedTask struct {
 	container *v1.ContainerID // where the task runs; nil if it has ended
 	dir       string          // its sandbox; empty if the caller may not read it
 	record    *history.Record // set if only the history knows the task
+	isJob     bool            // its output is a result
 	hasInput  bool            // the task has a stream whose client sends its stdin; not set with record
 }
 
@@ -50,6 +52,7 @@ func (s *Server) findTask(r *http.Request) (*namedTask, error) {
 	for f, t := range snap.tasks() {
 		if f.Info.GetId().GetValue() == framework && t.Info.GetTaskId().GetValue() == id {
 			found = &namedTask{snap: snap, container: containerOf(f, t), dir: s.sandboxPath(t.Run)}
+			found.isJob = labels.IsJob(t.Info.GetLabels())
 			found.hasInput = labels.IsTrue(t.Info.GetLabels(), labels.StreamInput)
 		}
 	}
@@ -101,7 +104,7 @@ func (s *Server) recordedTask(r *http.Request, record *history.Record) *namedTas
 	if visible := v.seesEverything() || may(access.ViewFrameworks, "") && may(access.ViewTasks, user); !visible {
 		return nil
 	}
-	found := &namedTask{record: record}
+	found := &namedTask{record: record, isJob: labels.IsJob(record.GetTask().GetLabels())}
 	if may(access.AccessSandboxes, cmp.Or(record.GetSandboxUser(), user)) {
 		found.dir = cmp.Or(record.GetSandbox(), "/")
 	}
@@ -165,9 +168,26 @@ func (s *Server) taskFiles(w http.ResponseWriter, r *http.Request) error {
 
 // taskFile serves web.FilePath.
 func (s *Server) taskFile(w http.ResponseWriter, r *http.Request) error {
-	p, err := s.requestedFile(r)
+	t, err := s.findTask(r)
+	if err != nil {
+		return err
+	}
+	p, err := s.placeInTask(r, t, r.URL.Query().Get("path"))
+	if err == nil && p.Rel != "." {
+		err = checkOutput(r, t, p.Rel)
+	}
 	if err != nil {
 		return err
 	}
 	return files.Download(w, r, p)
+}
+
+// checkOutput refuses a request for a path in the sandbox of a job if the answer would contain only a part of stdout or stderr.
+//
+// Errors: errs.Invalid.
+func checkOutput(r *http.Request, t *namedTask, name string) error {
+	if !t.isJob || isSet(r.URL.Query(), web.PartialParameter) {
+		return nil
+	}
+	return tasktool.CheckOutputBelow(t.dir, name)
 }

@@ -30,11 +30,10 @@ func (s *Server) taskArchive(w http.ResponseWriter, r *http.Request) error {
 	if _, err := s.placeInTask(r, t, "/"); err != nil { // checks the caller's permission
 		return err
 	}
-	return s.sendArchive(w, r, t.dir, tarball.Options{})
+	return s.sendArchive(w, r, t, tarball.Options{})
 }
 
-// taskResults serves web.ResultsPath. It is like taskArchive, but refuses files that may be incomplete, and its archive shows what
-// it has left out.
+// taskResults serves web.ResultsPath. It is like taskArchive, but refuses files that may be incomplete.
 func (s *Server) taskResults(w http.ResponseWriter, r *http.Request) error {
 	t, err := s.findResults(r)
 	if err == nil {
@@ -51,7 +50,7 @@ func (s *Server) taskResults(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Results.Check(t.dir); err != nil || isSet(r.URL.Query(), "check") {
 		return err
 	}
-	return s.sendArchive(w, r, t.dir, tarball.Options{MarkSpecial: true})
+	return s.sendArchive(w, r, t, tarball.Options{})
 }
 
 // findResults is like findTask. It first tries the record beside the sandbox, because a snapshot for each element of a large array
@@ -65,9 +64,13 @@ func (s *Server) findResults(r *http.Request) (*namedTask, error) {
 	return s.findTask(r)
 }
 
-// sendArchive answers with the archive of r's path in a sandbox. The archive gets its end only if the sandbox is still in its place,
-// because the collector moves a sandbox away before it deletes the first file.
-func (s *Server) sendArchive(w http.ResponseWriter, r *http.Request, sandbox string, o tarball.Options) error {
+// sendArchive answers with the archive of r's path in a task's sandbox. The archive shows what it has left out. It gets its end only if
+// the sandbox is still in its place, because the collector moves a sandbox away before it deletes the first file.
+func (s *Server) sendArchive(w http.ResponseWriter, r *http.Request, t *namedTask, o tarball.Options) error {
+	sandbox, name := t.dir, path.Clean("."+path.Clean("/"+r.URL.Query().Get("path")))
+	if err := checkOutput(r, t, name); err != nil {
+		return err
+	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // its expiry would cancel the request
 	leave, err := s.accounts.archives.Enter(r.Context(), accountIn(r.Context()))
 	if err != nil {
@@ -81,6 +84,7 @@ func (s *Server) sendArchive(w http.ResponseWriter, r *http.Request, sandbox str
 		return err
 	}
 	defer root.Close()
+	o.MarkSpecial = true
 	o.BeforeEnd = func() error {
 		opened, _ := root.Stat(".") // SameFile is false for nil
 		if now, _ := os.Stat(sandbox); !os.SameFile(opened, now) {
@@ -89,7 +93,7 @@ func (s *Server) sendArchive(w http.ResponseWriter, r *http.Request, sandbox str
 		return nil
 	}
 	out := &archiveWriter{ctx: r.Context(), w: w}
-	if err = tasktool.PackBelow(out, root, path.Clean("."+path.Clean("/"+r.URL.Query().Get("path"))), o); err != nil {
+	if err = tasktool.PackBelow(out, root, name, o); err != nil {
 		err = cmp.Or(o.BeforeEnd(), err) // a removal explains any other error
 	}
 	if err == nil || !out.begun {

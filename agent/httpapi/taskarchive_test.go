@@ -25,7 +25,7 @@ func TestArchiveOfRemovedSandbox(t *testing.T) {
 		}
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/?path=.", nil)
 		r.Header.Set("TE", "trailers")
-		if err := (&Server{accounts: newAccounts(true)}).sendArchive(w, r, sandbox, tarball.Options{Progress: collect}); err != nil {
+		if err := (&Server{accounts: newAccounts(true)}).sendArchive(w, r, &namedTask{dir: sandbox}, tarball.Options{Progress: collect}); err != nil {
 			t.Fatal(err)
 		}
 		root, err := os.OpenRoot(t.TempDir())

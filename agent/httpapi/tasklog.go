@@ -17,6 +17,7 @@ import (
 	"github.com/coder/websocket"
 
 	"mezzo/agent/core/task"
+	"mezzo/agent/sandbox/results"
 	"mezzo/agent/sandbox/tasklog"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
@@ -24,6 +25,7 @@ import (
 	"mezzo/api/wire/history"
 	"mezzo/containerizer/logger"
 	"mezzo/internal/pause"
+	"mezzo/internal/tenantfs/files"
 )
 
 const (
@@ -184,7 +186,7 @@ func (s *Server) sendLog(ctx context.Context, l *taskLog, q url.Values, send fun
 		switch {
 		case err != nil:
 		case ended && (turn == 0 || !more), !isSet(q, "follow"):
-			return send(web.LogEvent{End: true, Cursor: l.output.Cursor()})
+			return send(web.LogEvent{End: true, Cursor: l.output.Cursor(), Lost: s.lostOutput(l)})
 		case turn == 0:
 			err = send(web.LogEvent{Live: true, Cursor: l.output.Cursor()})
 		case turn%heartbeatTurns == 0:
@@ -200,6 +202,33 @@ func (s *Server) sendLog(ctx context.Context, l *taskLog, q url.Values, send fun
 			return err
 		}
 	}
+}
+
+// lostOutput returns web.LogEvent.Lost for a log whose sandbox exists.
+func (s *Server) lostOutput(l *taskLog) string {
+	if _, sealed := results.ReadSeal(l.task.dir); l.task.isJob && sealed {
+		if err := s.Results.Check(l.task.dir); err != nil && !errors.Is(err, results.ErrRemoved) { // the open files outlast a removal
+			return errs.Text(err)
+		}
+	}
+	return l.output.Lost()
+}
+
+// checkWhole refuses the download of a job's stream if a part of the stream is missing.
+//
+// Errors: errs.Invalid.
+func (s *Server) checkWhole(l *taskLog) error {
+	why := "the agent has kept only its end"
+	switch stream := l.streams[0]; {
+	case l.output == nil && !l.lastOutput(stream).GetCut():
+		return nil
+	case l.output == nil:
+	case s.lostOutput(l) != "":
+		why = s.lostOutput(l)
+	case tasklog.IsWhole(files.Place{Root: l.task.dir}, stream):
+		return nil
+	}
+	return fmt.Errorf("the job's output is incomplete: %s; add %s=1 to get what is left: %w", why, web.PartialParameter, errs.Invalid)
 }
 
 // hasEnded reports whether the task or executor in a container has ended.
@@ -276,6 +305,11 @@ func (s *Server) downloadLog(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer l.close()
+	if l.task.isJob && !isSet(q, web.PartialParameter) && q.Get("lines")+q.Get("since") == "" && cmp.Or(q.Get("tail"), "all") == "all" {
+		if err := s.checkWhole(l); err != nil {
+			return err
+		}
+	}
 	name := q.Get("task") + "." + q.Get("stream") + ".log"
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("X-Content-Type-Options", "nosniff")

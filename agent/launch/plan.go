@@ -224,6 +224,7 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	p.Spec.Tenant = p.tenantOf(t.Framework, roleOf(t))
 	p.Spec.ShimGroup = p.shimGroupOf(t)
 	p.Spec.Stream = streamOf(t)
+	p.Spec.KeepOutput = keptOutputOf(t)
 	p.SiblingKey = p.siblingKeyOf(t)
 	p.Spec.CacheKey = p.cacheKeyOf(t)
 	p.URIs = t.Info.GetCommand().GetUris()

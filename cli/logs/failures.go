@@ -70,6 +70,9 @@ func (l *logPrinter) printFailure(r resolve.Replica, f *services.Failure) error 
 			return err
 		}
 	}
+	if r.OfJob && (l.tail < 0 || l.tail > len(lines)) {
+		return incompleteError{r.ID, "only its last lines are left"}
+	}
 	return nil
 }
 
@@ -83,14 +86,15 @@ func (l *logPrinter) storedFailures(ctx context.Context, s resolve.Selection, si
 		t := services.Task{ID: f.Task, Slot: f.Slot, AgentID: f.AgentID, Host: f.Host, State: v1.TaskState_TASK_FAILED.String(), Ended: f.Time}
 		list = append(list, resolve.Replica{
 			Label: resolve.ReplicaName(f.Service, t), FullID: views.FullID(f.FrameworkID, f.Task), Task: t, Scope: f.Scope, Failure: &f,
+			OfJob: s.ReplicaOf(f.Service, t).OfJob,
 		})
 	}
 	return list, err
 }
 
-// reportLeftOut returns the error of a command that has printed some replicas, with these results. Machines that don't answer
-// are only worth a warning if it has printed something.
-func (l *logPrinter) reportLeftOut(results []error) error {
+// summarize returns the error of a command that has printed some replicas, with these results. It names all replicas whose machines
+// don't answer in one line.
+func summarize(results []error) error {
 	var names []string
 	others := slices.DeleteFunc(slices.Clone(results), func(err error) bool {
 		e, ok := errors.AsType[leftOutError](err)
@@ -102,6 +106,5 @@ func (l *logPrinter) reportLeftOut(results []error) error {
 	if len(others) == 0 || len(names) == 0 {
 		return errors.Join(results...)
 	}
-	l.op.Progress("left out, because the machine does not answer: %s", output.Abridged(names, 10))
-	return errors.Join(others...)
+	return errors.Join(append(others, fmt.Errorf("left out, because the machine does not answer: %s", output.Abridged(names, 10)))...)
 }

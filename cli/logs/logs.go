@@ -28,9 +28,12 @@ const logsLong = `Print the output of a task: its stdout to stdout and its stder
 which its agent got them. With -o json, both go to stdout, as one object per line of output
 with the fields stream and line.
 
+A job keeps up to 1 GiB of each stream, or 90 % of its --disk. A service's log is rotated.
 You can read the output of an ended task until its agent needs the disk space. After
 that, the last 4 KiB of each stream remain for some days. The masters keep the last lines
 of a service's latest failures, and this command prints them if the machine is lost.
+If a part of a job's requested output is missing, or a machine does not answer, this
+command prints the rest and fails.
 
 TASK is an ID, the beginning of an ID, or a name. If several tasks have the name, this
 prints the running one, or else the newest. --previous and --since add only tasks of the
@@ -167,13 +170,16 @@ func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, prev
 	default:
 		return l.print(ctx, t, follow)
 	}
+	var incomplete []error
 	for i := 0; err == nil && i < len(shown); i++ {
 		if len(shown) > 1 {
 			op.Progress("task %s, %s:", output.OneLine(shown[i].ID), output.StateWord(shown[i].State))
 		}
-		err = l.printRow(ctx, &shown[i], follow)
+		if err = l.printRow(ctx, &shown[i], t.Run, follow); errors.As(err, new(incompleteError)) {
+			incomplete, err = append(incomplete, err), nil
+		}
 	}
-	return err
+	return errors.Join(append(incomplete, err)...)
 }
 
 // logPrinter implements `mezzo logs`. It reads the output of tasks from their agents.
@@ -189,7 +195,6 @@ type logPrinter struct {
 	merged               *timeline     // nil unless several tasks are merged by time
 	behind               *atomic.Int32 // counts the followers that have not read the earlier output yet; may be nil
 	caughtUp             func()        // if not nil, it is called when this printer has read the earlier output
-	onGap                func()        // if not nil, it is called after a log that lacks output was printed
 }
 
 // endedLike returns the tasks with t's name and principal that have ended since the given time, the oldest first. Of more than
@@ -269,13 +274,13 @@ func (l *logPrinter) tasksSince(ctx context.Context, t *views.Task, begin time.T
 	return all, nil
 }
 
-// printRow is print for a task of a list.
-func (l *logPrinter) printRow(ctx context.Context, t *views.Task, follow bool) error {
+// printRow is print for a task of a list. run is not 0 if the list has the tasks of a project's job.
+func (l *logPrinter) printRow(ctx context.Context, t *views.Task, run int, follow bool) error {
 	a, err := resolve.AgentByID(ctx, l.op, t.Agent)
 	if err != nil {
 		return err
 	}
-	return l.print(ctx, &resolve.KnownTask{TaskDetail: views.TaskDetail{Task: *t}, AgentView: a}, follow)
+	return l.print(ctx, &resolve.KnownTask{TaskDetail: views.TaskDetail{Task: *t, Run: run}, AgentView: a}, follow)
 }
 
 // print prints a task's log, or else the last output in its history record.
@@ -285,12 +290,14 @@ func (l *logPrinter) print(ctx context.Context, t *resolve.KnownTask, follow boo
 	}
 	// err records why the sandbox could not be read. It is returned if there is no record either.
 	err := t.AwayError()
+	stdoutIsCut, stderrIsCut := true, true // in the record; only the agent can tell
 	if t := resolve.WithPresentAgent(ctx, l.op, t); t.IsOnRegisteredAgent() {
 		log := l.logOf(t)
-		if err = l.read(ctx, log, t, follow); log.HasGap() && l.onGap != nil {
-			l.onGap()
-		}
-		switch {
+		switch err = l.read(ctx, log, t, follow); {
+		case errors.Is(err, sandbox.ErrRemoved) && !log.HasOutput():
+			stdoutIsCut, stderrIsCut = log.LastOutputIsCut()
+		case err == nil && log.Missing() != "" && isJob(t):
+			return incompleteError{t.ID, log.Missing()}
 		case err == nil && !log.HasOutput() && l.tail != 0 && l.since.IsZero():
 			return neverStarted(t)
 		case err == nil || log.HasOutput():
@@ -323,8 +330,24 @@ func (l *logPrinter) print(ctx context.Context, t *resolve.KnownTask, follow boo
 	if _, err := io.WriteString(l.stdout, stdout); err != nil {
 		return err
 	}
-	_, err = io.WriteString(l.stderr, stderr)
-	return err
+	if _, err := io.WriteString(l.stderr, stderr); err != nil {
+		return err
+	}
+	// The first line of a cut stream may lack its beginning, so a tail is complete only without that line.
+	if isJob(t) && l.tail != 0 && (stdoutIsCut && stdout == t.Stdout && stdout != "" || stderrIsCut && stderr == t.Stderr && stderr != "") {
+		return incompleteError{t.ID, "only its last lines are left"}
+	}
+	return nil
+}
+
+// isJob reports whether the output of a task is a result, of which nothing may be missing. A service's log is expected to be rotated.
+func isJob(t *resolve.KnownTask) bool { return t.OneOff || t.Run != 0 }
+
+// incompleteError means that a part of a job's requested output could not be printed.
+type incompleteError struct{ task, why string }
+
+func (e incompleteError) Error() string {
+	return fmt.Sprintf("the output of task %s is incomplete: %s", output.OneLine(e.task), output.OneLine(e.why))
 }
 
 // neverStarted returns the error that explains an empty log, or nil if the task has started.
@@ -372,15 +395,14 @@ func (l *logPrinter) read(ctx context.Context, log *sandbox.Log, t *resolve.Know
 	return awaitErr
 }
 
-// PrintAll prints all output that some replicas have written so far. It fails if rotation has deleted a part of that.
+// PrintAll prints all output that the tasks of a job have written so far. It fails if a part of that is missing.
 func PrintAll(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, replicas []resolve.Replica) error {
-	var gap error
-	l := logPrinter{d: d, op: op, tail: -1, onGap: func() {
-		gap = errors.New("the output is incomplete, because the log was rotated; " +
-			"`mezzo run PROJECT/JOB` passes on all output, and `mezzo queue run --detach` prints none")
-	}}
+	l := logPrinter{d: d, op: op, tail: -1}
 	err := l.printReplicas(ctx, replicas, false /* asJSON */)
-	return errors.Join(err, gap)
+	if errors.As(err, new(incompleteError)) {
+		return fmt.Errorf("%w; `mezzo run PROJECT/JOB` passes on all output, and `mezzo queue run --detach` prints none", err)
+	}
+	return err
 }
 
 // LastOutput returns the last lines of the log of a task.
@@ -388,5 +410,8 @@ func LastOutput(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, fullI
 	var text bytes.Buffer
 	l := logPrinter{d: d, op: op, tail: lines, stdout: &text, stderr: &text}
 	err := l.printByID(ctx, fullID, false /* follow */)
+	if errors.As(err, new(incompleteError)) { // the last lines are only a hint
+		err = nil
+	}
 	return text.String(), err
 }

@@ -156,7 +156,7 @@ func (l *logPrinter) printReplicas(ctx context.Context, list []resolve.Replica, 
 		}
 		return err
 	}
-	return l.reportLeftOut(results)
+	return summarize(results)
 }
 
 // mergedOutput is what the followers of one command share.
@@ -164,6 +164,7 @@ type mergedOutput struct {
 	asJSON bool
 	width  int        // of the labels
 	mu     sync.Mutex // guards the program's output
+	missed int        // counts the tasks whose output could not be printed completely; mu guards it
 	seen   sync.Map   // the IDs of the tasks that are followed or skipped
 }
 
@@ -179,7 +180,10 @@ func (l *logPrinter) followServices(ctx context.Context, all []resolve.Selection
 	for _, s := range all {
 		group.Go(func() error { return l.followService(ctx, s, out) })
 	}
-	return group.Wait()
+	if err := group.Wait(); err != nil || out.missed == 0 {
+		return err
+	}
+	return fmt.Errorf("some output of %s is missing", output.Counted(out.missed, "task"))
 }
 
 // followService prints the output of the selected tasks and of those that replace them, until the service is removed.
@@ -215,6 +219,9 @@ func (l *logPrinter) followService(ctx context.Context, s resolve.Selection, out
 					out.mu.Lock()
 					defer out.mu.Unlock()
 					l.op.Progress("%v", err)
+					if errors.As(err, new(incompleteError)) || errors.As(err, new(leftOutError)) {
+						out.missed++
+					}
 				}
 			})
 		}

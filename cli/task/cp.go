@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -25,11 +26,13 @@ const cpLong = `Copy a file or a directory from a task to this machine, or into 
 
 If TARGET is a directory, the copy is put into it; otherwise the copy is named TARGET.
 DIR/. copies only the content of DIR. Existing files are replaced. A relative path in a
-task begins at its working directory.
+task begins at its working directory. The files appear only when all have arrived, so you
+can repeat a copy that has failed.
 
 The copy runs in the task's container, as its user, and needs the same permission as
 mezzo exec. The image needs no shell and no tar. Copies belong to the user that receives them.
-Symlinks that lead out of a copy from a task are skipped, unless you pass --all-links.
+A copy fails if it would lack a device, a pipe, a socket, a symlink that leads out of a copy
+from a task, or a part of a job's output. The flags below accept such copies.
 
 After a task has ended, only the directory with its output is left, until its agent
 removes it; docs/guides/inspecting.md says how a task writes there. A relative path then
@@ -38,8 +41,7 @@ begins at that directory. Such a copy needs the same permission as mezzo logs.
 For an array or a gang, TARGET gets a folder for each element, named after its index, with
 the files of the attempt that succeeded. A folder appears only when it is complete, and a
 second call fetches only the rest. If any results are missing, the command fails, and lists
-their indexes with the next step. The copy from a single job that has succeeded is
-also complete, or the command fails. A skipped file counts as missing, without --skip-special.
+their indexes with the next step.
 
 TASK is an ID, the beginning of an ID, a name, or a service, as for mezzo exec.
 Write a local name that has a colon as ./NAME.`
@@ -67,7 +69,8 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 	cmd.Flags().StringVarP(&user, "user", "u", "", "user in the task, `name or uid[:gid]` (default: the task's)")
 	cmd.Flags().BoolVar(&links.AllLinks, "all-links", false, "also create symlinks on this machine that lead out of the copy")
 	cmd.Flags().BoolVar(&links.SkipSpecial, "skip-special", false,
-		"accept a job's results without their devices, pipes, sockets and symlinks that lead out of the copy")
+		"leave out devices, pipes, sockets, and symlinks that lead out of the copy")
+	cmd.Flags().BoolVar(&links.PartialOutput, "partial-output", false, "copy a job's stdout and stderr even if a part of them is missing")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		fromTask, source := splitTaskPath(args[0])
 		toTask, target := splitTaskPath(args[1])
@@ -81,7 +84,7 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 		if toTask != "" {
 			toolArgs = []string{tasktool.UnpackVerb, target, tasktool.NameOf(source)}
 		}
-		_, tool, err := newToolRun(ctx, d, op, fromTask+toTask, user, toolArgs...)
+		running, tool, err := newToolRun(ctx, d, op, fromTask+toTask, user, toolArgs...)
 		var ended *resolve.KnownTask
 		var succeeded *services.OneOff
 		if err != nil && fromTask != "" {
@@ -109,25 +112,51 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 				}
 			},
 		}
-		unpack := func(archive io.Reader) error {
-			return tasktool.Unpack(archive, target, tasktool.NameOf(source), links.AllLinks, options)
-		}
+		lacksFiles := func() bool { return skipped && !links.SkipSpecial }
+		local := &tasktool.Receiver{Target: target, Name: tasktool.NameOf(source), AllLinks: links.AllLinks}
+		defer local.Close()
+		unpack := func(archive io.Reader) error { return local.Read(archive, options) }
 		switch {
 		case succeeded != nil:
-			err = copyResults(ctx, op, succeeded, fromTask, source, unpack, func() bool { return skipped && !links.SkipSpecial })
+			err = copyResults(ctx, op, succeeded, fromTask, source, unpack, lacksFiles)
 		case ended != nil:
-			err = copyFromSandbox(ctx, op, ended, source, unpack)
+			err = copyFromSandbox(ctx, op, ended, source, links, unpack)
 		case toTask != "":
-			tool.grace = 10 * time.Second // An archive marks its end. Without that mark, the program removes the unfinished file.
+			tool.grace = 10 * time.Second // An archive marks its end. Without that mark, the program removes the files.
+			options.BeforeEnd = func() error {
+				if lacksFiles() {
+					return errors.New("nothing was copied, because the copy would lack the skipped files; --skip-special leaves them out")
+				}
+				return nil
+			}
 			err = tool.run(ctx, func(_ io.Reader, stdin io.Writer) error { return tasktool.Pack(stdin, source, options) })
 		default:
+			if isJob(ctx, op, running) && !links.PartialOutput {
+				tool.setenv(tasktool.WholeOutput, "1")
+			}
 			err = tool.run(ctx, func(stdout io.Reader, _ io.Writer) error { return unpack(stdout) })
+		}
+		if err == nil && lacksFiles() {
+			err = errors.New("nothing was copied, because the copy would lack the skipped files; " +
+				"--skip-special leaves such files out, and --all-links copies all symlinks")
+		}
+		if err == nil {
+			err = local.Commit()
 		}
 		if err != nil || !o.JSON() {
 			return output.Untrusted(err)
 		}
 		return op.PrintAny(result)
 	})
+}
+
+// isJob reports whether a running task belongs to a job, whose output is a result. If in doubt, it returns true.
+func isJob(ctx context.Context, op *cmdutil.Operator, t *views.Task) bool {
+	if t.OneOff || t.Project == "" {
+		return t.OneOff
+	}
+	found, err := resolve.FindTask(ctx, op, views.FullID(t.Framework, t.ID), true /* includeEnded */)
+	return err != nil || found.Run != 0
 }
 
 // splitTaskPath splits TASK:PATH. task is empty for a local path. A service is named PROJECT/SERVICE, so only a slash or a

@@ -20,6 +20,7 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
+	"mezzo/cli/internal/results"
 	"mezzo/client"
 )
 
@@ -102,7 +103,9 @@ func lastEnded(ctx context.Context, op *cmdutil.Operator, s resolve.Selection) (
 }
 
 // copyFromSandbox passes the archive of source, a path as the ended task t has seen it, to unpack.
-func copyFromSandbox(ctx context.Context, op *cmdutil.Operator, t *resolve.KnownTask, source string, unpack func(io.Reader) error) error {
+func copyFromSandbox(
+	ctx context.Context, op *cmdutil.Operator, t *resolve.KnownTask, source string, links results.Links, unpack func(io.Reader) error,
+) error {
 	t = resolve.WithPresentAgent(ctx, op, t)
 	if !t.IsOnRegisteredAgent() || t.AgentView.Address == "" {
 		return t.AwayError()
@@ -121,7 +124,7 @@ func copyFromSandbox(ctx context.Context, op *cmdutil.Operator, t *resolve.Known
 	if t.OneOff && t.State != views.TaskFinished {
 		op.Progress("task %s is %s, so its files are no results, and may be incomplete", output.OneLine(t.ID), output.StateWord(t.State))
 	}
-	query := url.Values{"framework": {t.Framework}, "task": {t.ID}, "path": {name}}
+	query := links.Query(t.Framework, t.ID, name)
 	err := op.AgentClient(t.AgentView).Download(ctx, client.Request{Path: web.ArchivePath, Query: query}, unpack)
 	if err == nil {
 		return nil

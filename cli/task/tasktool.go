@@ -44,6 +44,12 @@ func newToolRun(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref, 
 	return task, toolRun{session: s, warn: op.Progress}, err
 }
 
+// setenv adds a variable to the program's environment.
+func (t toolRun) setenv(name, value string) {
+	env := t.launch.Command.Environment
+	env.Variables = append(env.Variables, &v1.Environment_Variable{Name: &name, Value: &value})
+}
+
 // errToolEnded is what the streams of the program return after it has ended.
 var errToolEnded = errors.New("the connection to the task has ended")
 

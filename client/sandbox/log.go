@@ -1,5 +1,5 @@
-// Package sandbox reads the log of a task from its agent: stdout and stderr, in the order of their arrival. A log is rotated,
-// so a slow reader can miss output. The client that submits a task can ask for a Stream instead, which loses nothing.
+// Package sandbox reads the log of a task from its agent: stdout and stderr, in the order of their arrival. A log has a limit,
+// so a reader can miss output. The client that submits a task can ask for a Stream instead, which loses nothing.
 package sandbox
 
 import (
@@ -63,7 +63,8 @@ type Log struct {
 
 	found     bool    // the agent has accepted a request
 	hasOutput bool    // the agent has sent output
-	hasGap    bool    // see HasGap
+	missing   string  // see Missing
+	lastIsCut [2]bool // for stdout and stderr: see LastOutputIsCut
 	caughtUp  bool    // the earlier output is copied
 	cursor    string  // of the last event that was copied
 	midLine   [2]bool // for stdout and stderr: the output so far does not end with a newline
@@ -145,8 +146,11 @@ func (l *Log) Follow(ctx context.Context, ended <-chan struct{}) error {
 // HasOutput reports whether the agent has sent any output.
 func (l *Log) HasOutput() bool { return l.hasOutput }
 
-// HasGap reports whether the log was rotated before it was read, so that the copy may lack output.
-func (l *Log) HasGap() bool { return l.hasGap }
+// Missing returns why the copy may lack some of the requested output, or "" if it lacks nothing.
+func (l *Log) Missing() string { return l.missing }
+
+// LastOutputIsCut reports after ErrRemoved whether the agent's history has only a part of stdout, and of stderr.
+func (l *Log) LastOutputIsCut() (stdout, stderr bool) { return l.lastIsCut[0], l.lastIsCut[1] }
 
 func isWriteError(err error) bool { return errors.As(err, new(*WriteError)) }
 
@@ -225,11 +229,13 @@ func (l *Log) handle(e *web.LogEvent) error {
 	case e.Removed:
 		return ErrRemoved
 	case e.Stream != "" && e.Cursor == "": // the last output in the history, which Removed follows
+		l.lastIsCut[streamOf(e)] = e.Skipped
 		return nil
 	case e.Stream != "":
 		l.hasOutput = true
 	}
 	l.cursor = cmp.Or(e.Cursor, l.cursor)
+	l.missing = cmp.Or(e.Lost, l.missing)
 	l.caughtUp = l.caughtUp || e.Live || e.End
 	if e.Gap {
 		if err := l.noteGap(); err != nil {
@@ -241,7 +247,7 @@ func (l *Log) handle(e *web.LogEvent) error {
 
 // noteGap writes web.GapNote on a line of its own.
 func (l *Log) noteGap() error {
-	l.hasGap = true
+	l.missing = "the log has outgrown its limit, so the agent has deleted earlier output"
 	note := web.GapNote
 	if l.midLine[1] || l.midLine[0] && l.Prefix == nil { // both streams often go to one place
 		note = "\n" + note
@@ -256,12 +262,17 @@ type run struct {
 	at     time.Time // zero if it is unknown
 }
 
+// streamOf returns run.stream for an event.
+func streamOf(e *web.LogEvent) int {
+	if e.Stream == "stderr" {
+		return 1
+	}
+	return 0
+}
+
 // runsOf splits the output of an event. Its first line is a run of its own, because it may continue an earlier line.
 func runsOf(e *web.LogEvent) (runs []run) {
-	next, times := run{}, e.Times
-	if e.Stream == "stderr" {
-		next.stream = 1
-	}
+	next, times := run{stream: streamOf(e)}, e.Times
 	for line, rest := 0, e.Data; len(rest) > 0; rest = rest[len(next.data):] {
 		for ; len(times) > 0 && times[0].Line <= line; times = times[1:] {
 			if next.at = (time.Time{}); times[0].UnixMillis > 0 {

@@ -142,7 +142,7 @@ func TestGap(t *testing.T) {
 	l, out := newLog(func(url.Values) []web.LogEvent {
 		return []web.LogEvent{ordered("stdout", "a\nb", "1"), after, {End: true}}
 	})
-	if err := l.Drain(t.Context()); err != nil || !l.HasGap() || out.String() != "a\nb!\n"+web.GapNote+"c\n" {
-		t.Errorf("got %q, %v; HasGap: %t", out, err, l.HasGap())
+	if err := l.Drain(t.Context()); err != nil || l.Missing() == "" || out.String() != "a\nb!\n"+web.GapNote+"c\n" {
+		t.Errorf("got %q, %v; Missing: %q", out, err, l.Missing())
 	}
 }

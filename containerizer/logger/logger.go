@@ -61,7 +61,8 @@ func (o *Output) Abandon() {
 	o.closeFiles()
 }
 
-// Reopen continues o after its logger has died. It fails if the task has removed or replaced its output files.
+// Reopen continues o after its logger has died. The logger may have read output that it has not written, so Reopen marks both files
+// with outputtimes.DroppedMode. It fails if the task has removed or replaced its output files.
 func (o *Output) Reopen() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -70,6 +71,7 @@ func (o *Output) Reopen() error {
 		if err := s.file.open(); err != nil {
 			return err
 		}
+		s.file.markDropped()
 		if s.times.out = marksOf(s.file); s.times.out.open() != nil {
 			s.times.out = nil // the next mark creates the file
 		}

@@ -70,15 +70,20 @@ func (o *Output) files(s Stream) *streamFiles {
 	return &o.stdout
 }
 
-// Write appends p to a stream. The order of the calls is the order of the log. Write drops what the disk rejects, and later
-// adds a note with the number of dropped bytes. After Close it does nothing.
+// Write appends p to a stream. The order of the calls is the order of the log. Write drops what the disk rejects, marks the file
+// with outputtimes.DroppedMode, and later adds a note with the number of dropped bytes. After Close it does nothing.
 //
 // It makes one system call, or three if the stream has changed or markInterval has passed since the last mark.
 func (o *Output) Write(s Stream, p []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.dir >= 0 && len(p) > 0 {
-		o.files(s).lossy.write(p)
+	if o.dir < 0 || len(p) == 0 {
+		return
+	}
+	to := o.files(s)
+	to.lossy.write(p)
+	if to.lossy.dropped > 0 {
+		to.file.markDropped()
 	}
 }
 

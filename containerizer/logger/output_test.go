@@ -69,3 +69,30 @@ func TestOpenRefusesFIFO(t *testing.T) {
 		t.Errorf("got %v, want EINVAL", err)
 	}
 }
+
+// TestDroppedOutputIsMarked checks that a file shows the loss of output, even if the disk never takes a note about it.
+func TestDroppedOutputIsMarked(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(os.WriteFile(dir+"/"+Stdout, nil, 0o600), os.WriteFile(dir+"/"+Stderr, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	out, err := Open(dir, Rotation{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer full.Close()
+	out.stdout.lossy.out = full
+	out.Write(Stdout, []byte("lost"))
+	out.Write(Stderr, []byte("kept"))
+	out.Close()
+	for name, want := range map[string]uint32{Stdout: 0o600 | outputtimes.DroppedMode, Stderr: 0o600} {
+		var st syscall.Stat_t
+		if err := syscall.Stat(dir+"/"+name, &st); err != nil || st.Mode&0o7777 != want {
+			t.Errorf("%s has the mode %o, %v; want %o", name, st.Mode&0o7777, err, want)
+		}
+	}
+}

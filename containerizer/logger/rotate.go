@@ -87,6 +87,14 @@ func (r *rotatingFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
+// markDropped records in the mode of the current file that it lacks output.
+func (r *rotatingFile) markDropped() {
+	var st syscall.Stat_t
+	if syscall.Fstat(int(r.f.Fd()), &st) == nil && st.Mode&outputtimes.DroppedMode == 0 {
+		syscall.Fchmod(int(r.f.Fd()), st.Mode&0o777|outputtimes.DroppedMode) // if that fails, the next dropped write tries again
+	}
+}
+
 // checkEveryBytes is how much output Write accepts before it calls emptyIfDeleted and hasRoom again. So it bounds what a deleted file
 // can hold, and how far one file can exceed a quota.
 const checkEveryBytes = 1 << 20

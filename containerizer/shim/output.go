@@ -116,6 +116,7 @@ func (o *output) runLogger() (ended bool) {
 		return process.code == 0 || o.files.Reopen() != nil
 	case <-o.stop:
 		_, _ = o.children.signal(process, syscall.SIGKILL) // the agent removes its cgroup, and waits for it there
+		_ = o.files.Reopen()                               // marks the files as incomplete
 		return true
 	}
 }

@@ -124,48 +124,6 @@ type renamedError struct {
 func (e renamedError) Error() string { return e.text }
 func (e renamedError) Unwrap() error { return e.cause }
 
-// Unpack reads what Pack wrote. If target is a directory, the copy gets the given name in it; otherwise it becomes target.
-// The archive may be hostile: it changes nothing else. Without allLinks, Unpack skips the symlinks that lead out of the copy.
-//
-// Errors: errs.NotFound; errs.Conflict; those of tarball.Extract.
-func Unpack(r io.Reader, target, name string, allLinks bool, o tarball.Options) error {
-	dir := target
-	if info, err := os.Stat(target); err != nil || !info.IsDir() {
-		if strings.HasSuffix(target, "/") && name != "." {
-			return fmt.Errorf("%s is not a directory: create it, or leave out the last slash: %w", target, errs.NotFound)
-		}
-		if info, err := os.Lstat(target); err == nil && !info.Mode().IsRegular() { // root could replace /dev/stdout
-			return fmt.Errorf("%s is a symlink, device, pipe or socket: name a file or a directory: %w", target, errs.Conflict)
-		}
-		dir, name = path.Split(strings.TrimRight(target, "/"))
-	}
-	root, err := os.OpenRoot(cmp.Or(dir, "."))
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		return fmt.Errorf("%s: %w", dir, e.Err)
-	} else if err != nil {
-		return err
-	}
-	defer root.Close()
-	o.Rename = func(entry string) (string, error) {
-		first, rest, _ := strings.Cut(entry, "/")
-		if first != top {
-			return "", fmt.Errorf("the archive has a file that was not asked for: %w", errs.Invalid)
-		}
-		return path.Join(name, rest), nil
-	}
-	o.RefuseLink = func(entry, target string) string {
-		// If the copy itself were a symlink, the next copy to the same target would follow it.
-		if entry == top || !allLinks && !staysInside(entry, target) {
-			return fmt.Sprintf("it is a symlink to %.200q, outside the copy", target)
-		}
-		return ""
-	}
-	if err := tarball.Extract(r, root, o); err != nil {
-		return shownError(err, path.Join(dir, name))
-	}
-	return nil
-}
-
 // staysInside reports whether the symlink at entry leads to a place below top. Its target may climb only at the beginning,
 // where each step is a real directory. In "a/..", a could be a symlink to top.
 func staysInside(entry, target string) bool {

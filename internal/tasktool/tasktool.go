@@ -14,6 +14,8 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 
 	"mezzo/api/errs"
 	"mezzo/internal/tenantfs/tarball"
@@ -43,7 +45,14 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	var err error
 	switch {
 	case len(args) == 2 && args[0] == PackVerb:
-		if err = Pack(stdout, args[1], o); err == nil {
+		if os.Getenv(WholeOutput) != "" {
+			err = checkOutput(os.Getenv("MESOS_SANDBOX"), func(*os.Root) (fs.FileInfo, error) { return os.Stat(args[1]) })
+		}
+		if err == nil {
+			o.MarkSpecial = true // the client decides whether it can do without such files
+			err = Pack(stdout, args[1], o)
+		}
+		if err == nil {
 			// The agent waits only briefly for the output of a process that has ended, and the client may be slow.
 			_, _ = io.Copy(io.Discard, stdin)
 		}

@@ -78,7 +78,7 @@ func TestHostileTask(t *testing.T) {
 		{"top:.ssh", "", nil},
 		{"top/a:/etc top/b:.. top/d/c:../.. top/d/ok:../x", "copy/d/ok", nil},
 		{"top/d/up:.. top/d/out:up/..", "copy/d/up", nil},
-		{"top/d/up:.. top/d/up/out:..", "copy/d/up", errs.Conflict},
+		{"top/d/up:.. top/d/up/out:..", "", errs.Conflict},
 	} {
 		var archive bytes.Buffer
 		w := tar.NewWriter(&archive)

@@ -66,6 +66,10 @@ func (q *request) log() error {
 	if err == nil {
 		err = endLines(stdout, stderr)
 	}
+	if err == nil && output.Missing() != "" {
+		_ = http.NewResponseController(q.w).Flush() // the client gets what there is
+		err = errors.New("the output is incomplete: " + output.Missing())
+	}
 	switch {
 	case err == nil || errors.Is(err, errEnough):
 		return nil

@@ -2,8 +2,12 @@ package tasklog
 
 import (
 	"fmt"
+	"os"
+	"strings"
+	"syscall"
 	"testing"
 
+	"mezzo/api/wire/outputtimes"
 	"mezzo/containerizer/logger"
 	"mezzo/internal/tenantfs/files"
 )
@@ -45,5 +49,40 @@ func TestGaps(t *testing.T) {
 	want("a follower", follower, "…ef")
 	want("a follower that has reconnected", open(All, cursor), "…ef")
 	want("a new reader", open(All, ""), "…ef")
+	want("a reader that has reconnected before its first piece", open(All, open(All, "").Cursor()), "…ef")
 	want("a reader of the last line", open(1, ""), "f")
+}
+
+// TestLost checks that a log reports the output that a full disk or the task itself has destroyed.
+func TestLost(t *testing.T) {
+	s := sandbox{t, t.TempDir()}
+	s.write("stdout", "a\n", 1)
+	s.write("stderr", "b\n", 2)
+	want := func(text string) {
+		t.Helper()
+		l := s.open(nil)
+		defer l.Close()
+		if got := l.Lost(); !strings.Contains(got, text) || (got == "") != (text == "") {
+			t.Errorf("got %q, want %q", got, text)
+		}
+	}
+	want("")
+	s.must(syscall.Chmod(s.path("stderr"), 0o600|outputtimes.DroppedMode))
+	want("could not write all of stderr")
+	if top := (files.Place{Root: s.dir}); !IsWhole(top, "stdout") || IsWhole(top, "stderr") {
+		t.Error("only stdout must be whole")
+	}
+	s.must(os.Remove(s.path("stdout")))
+	want("has deleted its file stdout")
+}
+
+// TestTailKeepsInterruptedLine checks that a line belongs to the tail if its end does.
+func TestTailKeepsInterruptedLine(t *testing.T) {
+	s := sandbox{t, t.TempDir()}
+	s.write("stdout", "first\ncopying... ", 1)
+	s.write("stderr", "warning\n", 2)
+	s.write("stdout", "done\n", 3)
+	for lines, want := range map[int64]string{1: "…copying... done\n", 2: "…copying... WARNING\ndone\n", 3: "first\ncopying... WARNING\ndone\n"} {
+		expect(t, fmt.Sprint(lines, " lines"), s.read(func(o *Options) { o.Lines = lines }), want)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 	"unicode/utf8"
 
 	"mezzo/api/mezzo/web"
@@ -71,14 +72,31 @@ func (s *stream) open(id string) (found bool, err error) {
 }
 
 // lacksBeginning reports whether rotation has deleted the first output of s.
-func (s *stream) lacksBeginning() bool {
+func (s *stream) lacksBeginning() bool { return s.hasFile(outputtimes.CutName(s.name)) }
+
+// hasFile reports whether the sandbox contains a regular file.
+func (s *stream) hasFile(name string) bool {
 	p := s.output.place
-	p.Rel = outputtimes.CutName(s.name)
+	p.Rel = name
 	f, err := files.Open(p)
 	if err == nil {
 		f.Close()
 	}
 	return err == nil
+}
+
+// lost implements Log.Lost.
+func (s *stream) lost() string {
+	if s.hasFile(outputtimes.FileName(s.name)) && !s.hasFile(s.name) {
+		return "the task has deleted its file " + s.name
+	}
+	for _, f := range s.output.files {
+		var st syscall.Stat_t
+		if syscall.Fstat(int(f.Fd()), &st) == nil && st.Mode&outputtimes.DroppedMode != 0 {
+			return "the agent could not write all of " + s.name + ", because the disk was full or the logger was killed"
+		}
+	}
+	return ""
 }
 
 // resume opens s at a result of position. lost reports that its file is gone.
@@ -96,6 +114,7 @@ func (s *stream) resume(position string) (lost bool, err error) {
 	for w.back() && (w.span.file > 0 || w.span.start > offset) {
 	}
 	s.seek(w.span, offset)
+	s.cut = found && offset == 0 && s.lacksBeginning() // the connection may have broken before the piece that reports it
 	return !found && id != "", nil
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// maxCountedBytes limits the output in which a Log counts lines. The default rotation keeps half as much.
+	// maxCountedBytes limits the output in which a Log counts lines. A longer tail reports a gap.
 	maxCountedBytes = 256 << 20
 	// maxSkippedBytes is how far a Log looks for the start of a line. It begins within a longer line.
 	maxSkippedBytes = 4 << 10
@@ -156,26 +156,35 @@ func (w *walker) startsLine(file int, offset int64) bool {
 	return len(b) == 0 || b[len(b)-1] == '\n'
 }
 
-// countLines subtracts from *lines the lines that start in the current span, from its end back to from. If that leaves none, it
-// stops, and returns the start of that line. Otherwise it returns from.
-func (w *walker) countLines(from int64, lines *int64) int64 {
-	for end := w.span.end - 1; end > from; { // a newline in [from, end) starts a line in the span
+// countLines subtracts from *lines the lines that end in the current span, from its end back to from. If that leaves none, it stops,
+// and returns the offset of that line's last byte. Otherwise it returns from. isLast means that no output of the stream follows the span,
+// so a line without a newline ends there too.
+func (w *walker) countLines(from int64, lines *int64, isLast bool) int64 {
+	if isLast && !w.startsLine(w.span.file, w.span.end) {
+		if *lines--; *lines == 0 {
+			return w.span.end - 1
+		}
+	}
+	return w.findNewline(from, lines)
+}
+
+// findNewline subtracts from *count the newlines in the current span, from its end back to from. If that leaves none, it stops, and
+// returns the offset of that newline. Otherwise it returns from.
+func (w *walker) findNewline(from int64, count *int64) int64 {
+	for end := w.span.end; end > from; {
 		b := w.before(w.span.file, end)
 		if b = b[max(0, int64(len(b))-(end-from)):]; len(b) == 0 {
 			break
 		}
 		end -= int64(len(b))
-		if n := int64(bytes.Count(b, []byte{'\n'})); n < *lines {
-			*lines -= n
+		if n := int64(bytes.Count(b, []byte{'\n'})); n < *count {
+			*count -= n
 			continue
 		}
-		for ; *lines > 0; *lines-- {
+		for ; *count > 0; *count-- {
 			b = b[:bytes.LastIndexByte(b, '\n')]
 		}
-		return end + int64(len(b)) + 1
-	}
-	if w.startsLine(w.span.file, from) {
-		*lines--
+		return end + int64(len(b))
 	}
 	return from
 }
@@ -190,53 +199,79 @@ func (w *walker) nextLine(file int, offset int64) int64 {
 	return offset + int64(bytes.IndexByte(buf[:n], '\n')+1)
 }
 
+// tail is the end of one stream that a Log begins with. It grows backwards. Its walker's span is the output just before it.
+type tail struct {
+	*walker
+	more   bool  // there is output before the tail
+	first  span  // the tail begins in this span, or at its end
+	offset int64 // where the tail begins
+	bytes  int64 // the length of the tail
+}
+
+// mayGrow reports whether there is output before t that is not older than since.
+func (t *tail) mayGrow(since time.Time) bool {
+	at := t.span.stamp.unixNanos
+	return t.more && (at <= 0 || !time.Unix(0, at).Before(since))
+}
+
+// grow adds the walker's span from an offset on, and returns how many bytes that is.
+func (t *tail) grow(from int64) int64 {
+	added := t.span.end - from
+	t.first, t.offset, t.span.end = t.span, from, from
+	t.bytes += added
+	t.more = from > t.span.start || t.back()
+	return added
+}
+
 // seekTail moves streams that were just opened to where o lets them begin, and reports whether that leaves out any output.
+//
+// A line counts where it ends. So if one stream interrupts a line of the other, the interrupted line is the later one.
 func seekTail(streams []*stream, o Options) (skipped bool) {
-	type cut struct {
-		*walker
-		more   bool  // the walker's span is not part of the tail yet
-		first  span  // the tail begins in this span, or at its end
-		offset int64 // where the tail begins
-	}
-	var cuts []*cut
+	var tails []*tail
 	for _, s := range streams {
-		c := &cut{walker: newWalker(s)}
-		c.more = c.back()
-		c.first, c.offset = c.span, c.span.end
-		cuts = append(cuts, c)
+		t := &tail{walker: newWalker(s)}
+		t.more = t.back()
+		t.first, t.offset = t.span, t.span.end
+		tails = append(tails, t)
 	}
 	lines, room := o.Lines, o.Bytes
 	if lines != All {
 		room = min(room, maxCountedBytes)
 	}
 	for lines > 0 && room > 0 {
-		var latest *cut
-		for _, c := range cuts {
-			at := c.span.stamp.unixNanos
-			isOld := at > 0 && time.Unix(0, at).Before(o.Since)
-			if c.more && !isOld && (latest == nil || c.rank() >= latest.rank()) {
-				latest = c
+		var latest *tail
+		for _, t := range tails {
+			if t.mayGrow(o.Since) && (latest == nil || t.rank() >= latest.rank()) {
+				latest = t
 			}
 		}
 		if latest == nil {
 			break
 		}
-		s := latest.span
-		from := max(s.start, s.end-room)
+		from := max(latest.span.start, latest.span.end-room)
 		if lines != All {
-			from = latest.countLines(from, &lines)
+			from = latest.countLines(from, &lines, latest.bytes == 0 /* isLast */)
 		}
-		room -= s.end - from
-		latest.first, latest.offset = s, from
-		latest.more = from > s.start || latest.back()
+		room -= latest.grow(from)
 	}
-	for _, c := range cuts {
-		if c.more && !o.Raw {
-			c.offset = c.nextLine(c.first.file, c.offset)
+	for _, t := range tails { // The first line of each tail was counted, so add its beginning.
+		for lines == 0 && room > 0 && t.bytes > 0 && t.mayGrow(o.Since) && !t.startsLine(t.first.file, t.offset) {
+			missing := int64(1)
+			newline := t.findNewline(max(t.span.start, t.span.end-room), &missing)
+			room -= t.grow(newline + 1 - missing)
 		}
-		skipped = skipped || c.more
-		c.stream.cut = !c.more && c.stream.lacksBeginning()
-		c.seek(c.first, c.offset)
+	}
+	tooLong := room == 0 && o.Lines != All && o.Bytes > maxCountedBytes
+	for _, t := range tails {
+		if t.more && !o.Raw {
+			t.offset = t.nextLine(t.first.file, t.offset)
+		}
+		skipped = skipped || t.more
+		t.cut = t.more && tooLong && t.bytes > 0 || !t.more && t.lacksBeginning()
+		if !t.more && !t.cut && t.marksLeft <= 0 { // No file was deleted, so even the marks that the walker has not reached are valid.
+			t.first = span{}
+		}
+		t.seek(t.first, t.offset)
 	}
 	return skipped
 }

@@ -63,7 +63,8 @@ type Piece struct {
 	// Overtaken means that rotation has deleted the file before that of Data while the Log had it open, or the file of Options.Cursor.
 	// It may have deleted later ones too, so there may be a gap before Data.
 	Overtaken bool
-	// Cut means that Data is the oldest output of its stream that is left, and that rotation had deleted more before the Log was opened.
+	// Cut means that the caller has asked for output before Data, which rotation had deleted before the Log was opened, or which is beyond
+	// the reach of Options.Lines.
 	Cut bool
 }
 
@@ -163,6 +164,26 @@ func (l *Log) Next(wholeRunes bool) (Piece, error) {
 		p.Skipped, l.skipped = l.skipped, false
 	}
 	return p, err
+}
+
+// Lost returns why the files that l is reading lack output at unknown places, or "". Pieces report what rotation has deleted.
+func (l *Log) Lost() string {
+	for _, s := range l.streams {
+		if why := s.lost(); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// IsWhole reports whether the sandbox at top contains all that a task has written to a stream.
+func IsWhole(top files.Place, name string) bool {
+	l, err := Open(top, Options{Streams: []string{name}})
+	if err != nil {
+		return false
+	}
+	defer l.Close()
+	return l.Lost() == "" && !l.streams[0].lacksBeginning()
 }
 
 // Close closes the files.

@@ -259,7 +259,7 @@ func TestBeginning(t *testing.T) {
 	for want, change := range map[string]func(*Options){
 		"FETCHED\none\ntwOLD\no\nthree\nfour": func(o *Options) { o.Lines = 6 },
 		"…one\ntwOLD\no\nthree\nfour":         func(o *Options) { o.Lines = 5 },
-		"…OLD\nthree\nfour":                   func(o *Options) { o.Lines = 3 }, // "two" has begun before "old"
+		"…two\nthree\nfour":                   func(o *Options) { o.Lines = 3 }, // "two" has ended after "old"
 		"…four":                               func(o *Options) { o.Lines, o.Since = 1, time.UnixMilli(5) },
 		"":                                    func(o *Options) { o.Lines = 0 },
 		"…three\nfour":                        func(o *Options) { o.Since = time.UnixMilli(21) },

@@ -116,8 +116,13 @@ type LogEvent struct {
 	Live    bool `json:"live,omitempty"`    // the earlier output is complete, and new output follows
 	End     bool `json:"end,omitempty"`     // this is the last event
 	Removed bool `json:"removed,omitempty"` // with End: the sandbox is gone, so this was only the last output
+	// Lost, with End, says why output may be missing anywhere in the log, such as a full disk. It is empty for a log without such a loss.
+	Lost string `json:"lost,omitempty"`
 	Failure
 }
+
+// PartialParameter lets a request get a job's stdout or stderr as a file, or in an archive, although a part of that output is missing.
+const PartialParameter = "partial_output"
 
 // GapNote is the line with which a client shows LogEvent.Gap.
 const GapNote = "[mezzo: output may be missing here, because the log was rotated before it was read]\n"

@@ -22,6 +22,10 @@ func TempName(name string) string { return "." + name + ".next" }
 // CutName returns the name of an empty file that exists once rotation has deleted the beginning of a stream.
 func CutName(stream string) string { return "." + stream + ".cut" }
 
+// DroppedMode is the bit in the mode of an output file which says that output was lost instead of being written to that file. It is the
+// sticky bit, which has no other meaning for a file. A full disk has no space for any other record of the loss.
+const DroppedMode = 0o1000
+
 // Mark gives the time of the output from an offset in a file up to the next mark for that file.
 type Mark struct {
 	Inode     uint64 // of the output file; its name changes in a rotation

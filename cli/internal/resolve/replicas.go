@@ -18,6 +18,7 @@ type Replica struct {
 	FullID string
 	services.Task
 	Scope services.Scope // names its service
+	OfJob bool           // that service is a job
 	// Failure is set if only the masters still know the task.
 	Failure *services.Failure
 }
@@ -48,7 +49,8 @@ func (s Selection) ReplicasOf(service string, tasks []services.Task) (list []Rep
 func (s Selection) ReplicaOf(service string, t services.Task) Replica {
 	scope := s.Scope()
 	scope.Service = service
-	return Replica{Label: ReplicaName(service, t), FullID: s.FullID(t), Task: t, Scope: scope}
+	ofJob := slices.ContainsFunc(s.All(), func(x services.Service) bool { return x.Name == service && x.IsJob() })
+	return Replica{Label: ReplicaName(service, t), FullID: s.FullID(t), Task: t, Scope: scope, OfJob: ofJob}
 }
 
 // Replicas returns the running tasks of each selected service, or its ended ones if it has none or previous is set.

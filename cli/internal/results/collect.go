@@ -22,10 +22,12 @@ type Request struct {
 	Links
 }
 
-// Links says what a copy does with files that it can't take as they are. Without either option, such a file fails the copy.
+// Links says what a copy does with files that it can't take as they are. Without an option, such a file fails the copy.
 type Links struct {
 	AllLinks    bool // create the symlinks that lead out of the copy
 	SkipSpecial bool // otherwise leave them out, and also devices, pipes and sockets
+
+	PartialOutput bool // copy a job's stdout and stderr even if a part of them is missing
 }
 
 // Report is the result of Collect. Fetched, Present and the indexes in Missing add up to Elements.
@@ -64,6 +66,10 @@ func Collect(ctx context.Context, op *cmdutil.Operator, r Request) (*Report, err
 		}
 	}
 	attempts := slices.DeleteFunc(attemptsOf(ends), func(a attempt) bool {
+		if cause := missing.ofGang(whole); cause != "" {
+			missing.addAll(cause, services.IndexesOf(a.index))
+			return true
+		}
 		present, err := dest.has(a)
 		if present {
 			report.Present++
@@ -84,7 +90,7 @@ func Collect(ctx context.Context, op *cmdutil.Operator, r Request) (*Report, err
 		}
 	})
 	err = visit(ctx, op, attempts, func(ctx context.Context, from *source, a attempt) error {
-		return from.download(ctx, a.request(r.Path), func(archive io.Reader) error { return dest.add(a, archive, &bytes) })
+		return from.download(ctx, a.request(r.Path, r.Links), func(archive io.Reader) error { return dest.add(a, archive, &bytes) })
 	}, func(a attempt, err error) {
 		if err == nil {
 			fetched.Add(1)

@@ -59,6 +59,8 @@ type folder struct {
 	Index   int  `json:"index"`
 	Retried int  `json:"retried"`
 	Skipped bool `json:"skipped,omitempty"` // Links.SkipSpecial has left something out
+	// Partial is set if the folder was fetched with Links.PartialOutput, so it may lack output.
+	Partial bool `json:"partial,omitempty"`
 	// Restored is that of the attempt, which it identifies together with Retried.
 	Restored time.Time `json:"restored,omitzero"`
 	// Files maps the path of each entry below the folder to its size in bytes, or to notAFile. The paths are escaped like a URL's
@@ -213,7 +215,8 @@ func (d *destination) has(a attempt) (bool, error) {
 	if err := f.check(dir); err != nil {
 		return false, &MissingError{InTheWay, err}
 	}
-	return f.Retried == a.retried && f.Restored.Equal(a.restored) && (!f.Skipped || d.links.SkipSpecial), nil
+	isAccepted := (!f.Skipped || d.links.SkipSpecial) && (!f.Partial || d.links.PartialOutput)
+	return f.Retried == a.retried && f.Restored.Equal(a.restored) && isAccepted, nil
 }
 
 // add unpacks the archive of an attempt, and then moves its folder into place. The folder gets the content of a directory, or else the
@@ -225,6 +228,7 @@ func (d *destination) add(a attempt, archive io.Reader, bytes *atomic.Int64) err
 	}
 	defer os.RemoveAll(partial)
 	f := &folder{origin: d.origin, Index: a.index, Retried: a.retried, Restored: a.restored, Files: map[string]int64{}}
+	f.Partial = d.links.PartialOutput
 	name, unpacked := path.Base("./"+d.origin.Path), partial
 	if name == "." {
 		name = "sandbox"

@@ -68,8 +68,17 @@ type attempt struct {
 }
 
 // request returns the request for the archive of a path in the attempt's sandbox.
-func (a attempt) request(path string) client.Request {
-	return client.Request{Path: web.ResultsPath, Query: url.Values{"framework": {a.framework}, "task": {a.task}, "path": {path}}}
+func (a attempt) request(path string, links Links) client.Request {
+	return client.Request{Path: web.ResultsPath, Query: links.Query(a.framework, a.task, path)}
+}
+
+// Query returns the parameters of a request for the archive of a path in a task's sandbox.
+func (l Links) Query(framework, task, path string) url.Values {
+	query := url.Values{"framework": {framework}, "task": {task}, "path": {path}}
+	if l.PartialOutput {
+		query.Set(web.PartialParameter, "1")
+	}
+	return query
 }
 
 // attemptOf returns the last attempt of a job that is no array.
@@ -116,6 +125,17 @@ func (t *tally) add(index int, err error) {
 	}
 }
 
+// ofGang returns why the ranks that have exited with code 0 have no results, or "". A gang succeeds or fails as a whole. t must contain
+// all other ranks.
+func (t *tally) ofGang(whole *services.OneOff) Cause {
+	for _, cause := range []Cause{Failed, Lost, Unfinished} {
+		if whole.Gang && len(t.indexes[cause]) > 0 {
+			return cause
+		}
+	}
+	return ""
+}
+
 func (t *tally) list() []Missing {
 	all := []Missing{}
 	for _, cause := range causes {
@@ -142,7 +162,7 @@ func Check(ctx context.Context, op *cmdutil.Operator, job *services.OneOff) (gon
 	}
 	var goneList, unreachableList []int
 	err = visit(ctx, op, attempts, func(ctx context.Context, from *source, a attempt) error {
-		r := a.request(".")
+		r := a.request(".", Links{})
 		r.Query.Set("check", "1")
 		return from.download(ctx, r, func(io.Reader) error { return nil })
 	}, func(a attempt, err error) {
@@ -155,21 +175,14 @@ func Check(ctx context.Context, op *cmdutil.Operator, job *services.OneOff) (gon
 	return services.IndexesOf(goneList...), services.IndexesOf(unreachableList...), err
 }
 
-// Download passes the archive of a path in the sandbox of a single job, which has succeeded, to unpack. It calls unpack at most once,
-// because a second call would take the incomplete copy for the directory to copy into.
+// Download passes the archive of a path in the sandbox of a single job, which has succeeded, to unpack. If the connection breaks, it
+// calls unpack again.
 //
 // Errors: *MissingError, among others.
 func Download(ctx context.Context, op *cmdutil.Operator, job *services.OneOff, path string, unpack func(io.Reader) error) error {
 	var missing error
-	begun := false
 	err := visit(ctx, op, []attempt{attemptOf(job)}, func(ctx context.Context, from *source, a attempt) error {
-		if begun {
-			return &MissingError{Uncopied, errors.New("the connection broke, so the copy is incomplete; remove it, and copy again")}
-		}
-		return from.download(ctx, a.request(path), func(archive io.Reader) error {
-			begun = true
-			return unpack(archive)
-		})
+		return from.download(ctx, a.request(path, Links{}), unpack)
 	}, func(_ attempt, err error) { missing = err })
 	return errors.Join(err, missing)
 }

@@ -17,9 +17,9 @@ import (
 	"mezzo/client"
 )
 
-// TestDownloadAfterBrokenConnection checks that Download asks again only as long as it has not begun to unpack.
+// TestDownloadAfterBrokenConnection checks that Download asks again, even if it has begun to unpack.
 func TestDownloadAfterBrokenConnection(t *testing.T) {
-	for sent, wantCause := range map[string]Cause{"": "", "the first half": Uncopied} {
+	for sent, wantCalls := range map[string]int{"": 1, "the first half": 2} {
 		var broken atomic.Bool
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // both the leader and the agent
 			switch {
@@ -51,7 +51,7 @@ func TestDownloadAfterBrokenConnection(t *testing.T) {
 			_, err := io.ReadAll(archive)
 			return err
 		})
-		if calls != 1 || causeOf(err) != wantCause || (err == nil) != (wantCause == "") {
+		if calls != wantCalls || err != nil {
 			t.Errorf("the connection breaks after %q: got %d calls of unpack, and the error %v", sent, calls, err)
 		}
 	}

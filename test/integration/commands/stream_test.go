@@ -34,8 +34,8 @@ func (c *byteCounter) Write(p []byte) (int, error) {
 
 // testStream checks that the input and the output of `mezzo run` are a stream, and not a log.
 func testStream(t *testing.T, c *native.Cluster) {
-	t.Run("more than the log keeps", func(t *testing.T) {
-		const size = 90 << 20 // the log keeps 4 files of 16 MB
+	t.Run("a slow reader", func(t *testing.T) {
+		const size = 90 << 20 // a service's log keeps 4 files of 16 MB
 		want, got := sha256.New(), sha256.New()
 		proc := prepare(t, c, "run", "-q", "-i", "--name=large", "--user=app", c.Image, "sh", "-c", "cat /dev/stdin >/dev/stdout")
 		var sent byteCounter
@@ -61,16 +61,17 @@ func testStream(t *testing.T, c *native.Cluster) {
 		if r := wait(t, proc); r.code != 0 || err != nil || n != size || !bytes.Equal(got.Sum(nil), want.Sum(nil)) {
 			t.Errorf("exit code %d, %v, and %d of %d bytes, or other ones; stderr:\n%s", r.code, err, n, size, r.stderr)
 		}
+		var logged byteCounter
 		logs := prepare(t, c, "logs", "large")
-		logs.Stdout = io.Discard
-		if err := logs.Run(); err != nil || !strings.Contains(logs.stderr.String(), web.GapNote) {
-			t.Errorf("the log does not say that it lacks the beginning: %v\n%s", err, logs.stderr.String())
+		logs.Stdout = &logged
+		if err := logs.Run(); err != nil || logged.Load() != size {
+			t.Errorf("the log has %d of %d bytes: %v\n%s", logged.Load(), size, err, logs.stderr.String())
 		}
 	})
-	t.Run("a job whose log was rotated", func(t *testing.T) {
+	t.Run("a job whose output has outgrown its disk size", func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "compose.yaml")
 		project := fmt.Appendf(nil, `{name: rotated, services: {dump: {image: %q, network_mode: host,
-			command: [dd, if=/dev/zero, bs=1M, count=90], x-mezzo: {schedule: "0 0 29 2 *"}}}}`, c.Image)
+			command: [dd, if=/dev/zero, bs=1M, count=90], x-mezzo: {disk: 80m, schedule: "0 0 29 2 *"}}}}`, c.Image)
 		if err := os.WriteFile(file, project, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -80,8 +81,20 @@ func testStream(t *testing.T, c *native.Cluster) {
 		defer run(t, c, "down", "rotated")
 		proc := prepare(t, c, "queue", "run", "rotated/dump")
 		proc.Stdout = io.Discard
-		if err := proc.Run(); err == nil || !strings.Contains(proc.stderr.String(), "the output is incomplete") {
+		if err := proc.Run(); err == nil || !strings.Contains(proc.stderr.String(), web.GapNote) {
 			t.Errorf("got %v, want a failure:\n%s", err, proc.stderr.String())
+		}
+		for command, want := range map[string]int{
+			"logs rotated/dump": 1, "logs --tail=0 rotated/dump": 0,
+			"cp rotated/dump:stdout": 1, "cp rotated/dump:.": 1, "cp rotated/dump:stderr": 0, "cp --partial-output rotated/dump:.": 0,
+		} {
+			args := strings.Fields(command)
+			if args[0] == "cp" {
+				args = append(args, t.TempDir())
+			}
+			if r := run(t, c, args...); r.code != want || want != 0 && !strings.Contains(r.stderr, "is incomplete") {
+				t.Errorf("%s: exit code %d, want %d:\n%s", command, r.code, want, r.stderr)
+			}
 		}
 	})
 	t.Run("through the relay, and only with the key", func(t *testing.T) {

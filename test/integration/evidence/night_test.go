@@ -146,9 +146,9 @@ func TestNight(t *testing.T) {
 		outputs := []string{
 			ann.Fails("mezzo logs db", "db.1", away),
 			ann.Succeeds("mezzo logs --previous db", "trace3", "bye3"),
-			ann.Succeeds("mezzo logs --since 1h db", "db.1 | trace1", "db.1 | bye2", "left out", dead.Name),
-			ann.Succeeds("mezzo logs --since 1h web", "| serving", dead.Name),
-			ann.Succeeds("mezzo ps --since 1h web", "KILLED", dead.Name),
+			ann.Fails("mezzo logs --since 1h db", "db.1 | trace1", "db.1 | bye2", "left out", dead.Name),
+			ann.Fails("mezzo logs --since 1h web", "| serving", dead.Name),
+			ann.Fails("mezzo ps --since 1h web", "KILLED", dead.Name),
 			ann.Succeeds("mezzo describe db", "Last failures", "bye3"),
 			ann.Fails("mezzo exec db true </dev/null", "does not answer", dead.Name),
 			ann.Fails("mezzo cp db:/crash .", "does not answer", dead.Name),
@@ -171,6 +171,6 @@ func TestNight(t *testing.T) {
 		await("the machine is back", "mezzo services events shop", "machine "+dead.Name+" answers again")
 		second.Freeze()
 		await("the second machine is lost", "mezzo services events shop", "machine "+second.Name+" is lost")
-		t.Log(ann.Succeeds("mezzo logs web", "| serving", "left out", second.Name))
+		t.Log(ann.Fails("mezzo logs web", "| serving", "left out", second.Name))
 	})
 }

@@ -30,8 +30,9 @@ func testCopy(t *testing.T, c *cluster) {
 		{"ln -s sub/large site/link; mezzo cp site bare:/; mezzo cp bare:/site back; diff -r site back; readlink back/link", 0, "sub/large"},
 		{"export MEZZO_RELAY=always; mezzo cp site/. shop/web:/tmp; mezzo cp shop/web:/tmp/link got -o json; cmp got site/link", 0, "2600000"},
 		{"mezzo cp bare:/d/name host; test ! -L host; test $(cat host) != $(hostname)", 0, ""}, // the link stays in the container
-		{"mezzo cp bare:/d d; test ! -L d/up; test ! -L d/name; test ! -e d/pipe; stat -c %a d/*2J", 0, "755\n"},
-		{"mezzo cp --all-links bare:/d d; readlink d/d/up", 0, "skipped pipe"},
+		{"mezzo cp bare:/d d", 1, "--skip-special"},
+		{"mezzo cp --skip-special bare:/d d; test ! -L d/up; test ! -L d/name; test ! -e d/pipe; stat -c %a d/*2J", 0, "755\n"},
+		{"mezzo cp --all-links --skip-special bare:/d d; readlink d/d/up", 0, "skipped pipe"},
 		{`truncate -s 100G huge; env --default-signal=INT ` + c.Binary + ` cp huge shop/web:/tmp &
 			unfinished() { mezzo exec shop/web ls -A /tmp | grep '^.mezzo-'; }
 			until unfinished; do kill -0 $!; done; kill -INT $!; wait $! && exit 2; rm huge; ! unfinished`, 0, ""},

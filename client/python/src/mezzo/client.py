@@ -11,7 +11,7 @@ from contextlib import closing, suppress
 from typing import Any, Self, cast
 
 from . import api
-from .errors import Error, Refused, Unavailable
+from .errors import Error, Incomplete, Refused, Unavailable
 from .login import Login, load
 from .transport import PAUSE_SECONDS, Transport
 
@@ -137,13 +137,13 @@ class Job:
     def output(self, tail: int | None = None) -> str:
         """Returns what the job's latest task has printed so far, or the last lines of that. An array has no task of its own.
 
-        The text comes from the task's log, which keeps only the latest output. A line in brackets marks each gap in the text.
+        It raises Incomplete if a part of that is missing, for example because the output has outgrown its limit.
         """
         state = self.state
         if "agent_id" not in state:
             return ""
         task_id = f"{self.id}~{state['retried'] + 1}" if state.get("retried") else self.id
-        return read_log(self._client.get_log(state["agent_id"], state["framework_id"], task_id, tail="all", lines=tail))
+        return read_log(self._client.get_log(state["agent_id"], state["framework_id"], task_id, tail="all", lines=tail), tail)
 
     def __str__(self) -> str:
         return f"job {self.id} ({self.state['state']}): {self.state.get('message', 'no message')}"
@@ -192,13 +192,26 @@ class Job:
             updates = self._client.watch_one_off(self.id, attach=self._attached)
 
 
-def read_log(events: Iterable[api.WebLogEvent]) -> str:
-    """Returns the text of a log. It raises Unavailable if the agent could not send all of it."""
-    parts = []
+def read_log(events: Iterable[api.WebLogEvent], tail: int | None = None) -> str:
+    """Returns the text of a log, for which the caller has requested the last `tail` lines, or all.
+
+    It raises Unavailable if the agent could not send its answer, and Incomplete if the agent lacks a part of the text.
+    """
+    parts, missing, lacks_lines = [], "", False
     for event in events:
         if event.get("error"):
             raise Unavailable(f"can't read the log: {event['error']}")
-        parts.append((GAP_NOTE if event.get("gap") else "") + event.get("text", ""))
+        text = event.get("text", "")
+        parts.append((GAP_NOTE if event.get("gap") else "") + text)
+        if event.get("skipped") and (tail is None or len(text.splitlines()) <= tail):
+            lacks_lines = True
+        if event.get("gap"):
+            missing = "the log has outgrown its limit, so the agent has deleted earlier output"
+        if event.get("removed") and lacks_lines:
+            missing = "the agent has removed the task's sandbox, so only the last lines are left"
+        missing = event.get("lost") or missing
+    if missing:
+        raise Incomplete(missing, "".join(parts))
     return "".join(parts)
 
 

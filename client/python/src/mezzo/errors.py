@@ -5,6 +5,18 @@ class Error(Exception):
     """The base of all exceptions of this package."""
 
 
+class Incomplete(Error):
+    """A part of a task's output is missing for good. The attribute text has what is left."""
+
+    def __init__(self, why: str, text: str) -> None:
+        super().__init__(why, text)
+        self.why = why
+        self.text = text
+
+    def __str__(self) -> str:
+        return f"the output is incomplete: {self.why}"
+
+
 class LoginRequired(Error):
     """The user has to run `mezzo login`."""
 
