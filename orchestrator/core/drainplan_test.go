@@ -23,6 +23,13 @@ import (
 
 func init() {
 	addVerbs(map[string]verb{
+		"blamed_task": func(w *world, _ []string) { // shows the task whose log explains each failed release
+			for _, r := range w.core.Releases("p") {
+				if r.Failure != nil {
+					w.print("release %d names the task %q", r.Number, r.Failure.Task)
+				}
+			}
+		},
 		"results_on": func(w *world, hosts []string) { // HOST…: shows whose results these machines keep
 			kept := w.core.ResultsOn(w.now, hosts)
 			w.print("results on %v: %d %v", hosts, kept.Jobs, kept.Latest)

@@ -233,9 +233,11 @@ func lastTask(s *state.Service) (id string) {
 			id, latest = t.ID, t.Ended
 		}
 	}
-	for _, t := range s.LiveTasks() {
-		if id == "" && t.VersionNumber == s.Rollout.Version && (t.CheckMissing || t.CheckFailure != "") {
-			id = t.ID
+	for _, sl := range s.Slots {
+		for _, t := range sl.Tasks { // The rollback may be stopping it already.
+			if id == "" && t.VersionNumber == s.Rollout.Version && (t.CheckFailure != "" || t.LastCheck != "") {
+				id = t.ID
+			}
 		}
 	}
 	return id
