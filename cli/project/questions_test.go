@@ -71,6 +71,16 @@ func (c deployment) run(t *testing.T, preview io.Writer) error {
 	return nil
 }
 
+func TestFlagsForMissingBuildFiles(t *testing.T) {
+	missing := func() *compose.Result { return &compose.Result{Notes: []compose.Note{{Service: "web", Key: "build", Question: true}}} }
+	if u := (upper{file: missing(), rebuild: true}); u.checkBuildFiles() == nil {
+		t.Error("--build goes on without the files")
+	}
+	if u := (upper{file: missing(), noBuild: true}); u.checkBuildFiles() != nil || len(u.file.Notes) > 0 {
+		t.Errorf("--no-build leaves the questions %v", u.file.Notes)
+	}
+}
+
 func TestQuestions(t *testing.T) {
 	secret := func(next string) *services.Difference {
 		return &services.Difference{Field: "env.A", Old: services.SecretValue, New: next}

@@ -108,6 +108,7 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 				return err
 			})
 			if !check {
+				load.IsKey = func(text string) bool { return connect() == nil && u.op.Client.KeyTest(ctx)(text) }
 				load.Stored = func(project string) (map[string]compose.StoredVariable, error) {
 					if err := connect(); err != nil {
 						return nil, err
@@ -144,8 +145,8 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 			if u.planOnly {
 				u.answers.preview = u.report()
 			}
-			if u.noBuild { // Then it does not matter that a build lacks its files.
-				u.file.Notes = slices.DeleteFunc(u.file.Notes, func(n compose.Note) bool { return n.Question && n.Key == "build" })
+			if err := u.checkBuildFiles(); err != nil {
+				return err
 			}
 			return u.run(ctx)
 		})
@@ -177,6 +178,19 @@ type upper struct {
 	agentPlatforms func() ([]string, error) // asks the cluster once; build sets it
 
 	shownPlan, shownQuestions string // the texts of the last plan
+}
+
+// checkBuildFiles applies the flags to the questions about builds whose files are missing. --no-build answers them, and --build fails.
+func (u *upper) checkBuildFiles() error {
+	isMissing := func(n compose.Note) bool { return n.Question && n.Key == "build" }
+	if i := slices.IndexFunc(u.file.Notes, isMissing); i >= 0 && u.rebuild {
+		return fmt.Errorf("nothing has changed: the files to build %s are missing; correct build.context, or leave out --build",
+			u.file.Notes[i].Service)
+	}
+	if u.noBuild {
+		u.file.Notes = slices.DeleteFunc(u.file.Notes, isMissing)
+	}
+	return nil
 }
 
 // checkVolumes asks if the project may be another application's, and fails if a directory must be imported first.

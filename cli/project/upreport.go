@@ -71,6 +71,9 @@ func printPlan(w io.Writer, plan *services.Plan) {
 		if len(secrets) > 0 {
 			rows = append(rows, [2]string{"", "  a secret value has changed, among " + output.Abridged(secrets, 4)})
 		}
+		if c.Action == services.StopTasks { // Docker would keep them.
+			rows = append(rows, [2]string{"", "  discards its files outside of volumes"})
+		}
 		for _, note := range c.Notes {
 			rows = append(rows, [2]string{"", "  " + output.OneLine(note)})
 		}
