@@ -47,15 +47,19 @@ func (s *service) packUploads() {
 
 // reportCredentials says which credentials were left out of a directory, and asks about those that are in it.
 func (s *service) reportCredentials(key string, a *bundle.Archive) {
+	where := s.shown(a.Source)
+	if where == "." {
+		where = "the project's directory"
+	}
 	if len(a.Own) > 0 {
-		s.warn(key, "left out of %s, as mezzo's own credentials: %s", s.shown(a.Source), bundle.SomeOf(a.Own))
+		s.warn(key, "left out of %s, as mezzo's own credentials: %s", where, bundle.SomeOf(a.Own))
 	}
 	if len(a.Ignored) > 0 {
 		s.warn(key, "left out of %s, as ignored files with credentials: %s; a line !PATH in its %s uploads one",
-			s.shown(a.Source), bundle.SomeOf(a.Ignored), bundle.IgnoreFile)
+			where, bundle.SomeOf(a.Ignored), bundle.IgnoreFile)
 	}
 	if len(a.Credentials) > 0 {
-		s.askFor(bundle.AllowFlag, key, "%s", a.CredentialsProblem(s.shown(a.Source)))
+		s.askFor(bundle.AllowFlag, key, "%s", a.CredentialsProblem(where))
 	}
 }
 

@@ -61,6 +61,7 @@ func backupOf(bytesOfVariables int) string {
 func TestOwnFiles(t *testing.T) {
 	_, key, _ := ed25519.GenerateKey(nil)
 	signed := must(token.Sign(key, access.Caller{Principal: "adm", Level: access.Admin, Session: "s", Generation: 2}, "h1", time.Now()))
+	later := must(jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.MapClaims{"sub": "adm", "exp": 1, "new": 1}).SignedString(key))
 	store := login.Store{Path: filepath.Join(t.TempDir(), "l")}
 	kept := login.Login{Masters: []string{"h1:5050"}, Principal: "adm", Secret: "hunter2"}
 	must(0, store.Update(func(c *login.Contexts) error { c.Logins = []login.Login{kept}; return nil }))
@@ -68,17 +69,18 @@ func TestOwnFiles(t *testing.T) {
 	a := must(authority.New())
 	compress := func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }
 	for what, content := range map[string]string{
-		"logins":              string(must(os.ReadFile(store.Path))),
-		"the local login":     string(must(os.ReadFile(filepath.Join(filepath.Dir(store.Path), "local", "5050.json")))),
-		"a token":             "MEZZO_TOKEN=" + signed + "\n",
-		"a kubeconfig":        "users:\n- user:\n    token: " + services.SecretTokenPrefix + "YWRtOmh1bnRlcjI=\n",
-		"a credential":        `{"principal": "marathon", "secret": "hunter2"}`,
-		"a join token":        "mezzo join h1 " + a.Token(authority.Agent, time.Now()).String(),
-		"the authority":       string(must(a.Seal(authority.SealKey{}))),
-		"keys as JSON":        string(must(json.Marshal(repository.Keys{Keys: []string{repository.TeamKey("k", "shop")}}))),
-		"a small backup":      backupOf(10),
-		"a large backup":      backupOf(1 << 20),
-		"a compressed backup": through(backupOf(1<<20), compress),
+		"logins":                       string(must(os.ReadFile(store.Path))),
+		"the local login":              string(must(os.ReadFile(filepath.Join(filepath.Dir(store.Path), "local", "5050.json")))),
+		"a token":                      "MEZZO_TOKEN=" + signed + "\n",
+		"a token with a further claim": later,
+		"a kubeconfig":                 "users:\n- user:\n    token: " + services.SecretTokenPrefix + "YWRtOmh1bnRlcjI=\n",
+		"a credential":                 `{"principal": "marathon", "secret": "hunter2"}`,
+		"a join token":                 "mezzo join h1 " + a.Token(authority.Agent, time.Now()).String(),
+		"the authority":                string(must(a.Seal(authority.SealKey{}))),
+		"keys as JSON":                 string(must(json.Marshal(repository.Keys{Keys: []string{repository.TeamKey("k", "shop")}}))),
+		"a small backup":               backupOf(10),
+		"a large backup":               backupOf(1 << 20),
+		"a compressed backup":          through(backupOf(1<<20), compress),
 	} {
 		if f := inspect("notes.txt", content); f.Kind != Own {
 			t.Errorf("%s: got %+v", what, f)

@@ -90,16 +90,11 @@ var passwordToken = lazy.Regexp(`mezzo-secret/[A-Za-z0-9+/]{12}`)
 func hasLoginToken(text []byte) bool {
 	for _, rest := range bytes.Split(text, []byte(tokenHeader))[1:] {
 		encoded, _, _ := bytes.Cut(rest, []byte("."))
-		payload, _ := base64.RawURLEncoding.DecodeString(string(encoded)) // the decoder below refuses a part
-		var claims struct {
-			Sub, Jti, Access string
-			Exp, Gen         float64
-			Aud              any
-			Local            bool
-		}
-		decoder := json.NewDecoder(bytes.NewReader(payload))
-		decoder.DisallowUnknownFields() // Other issuers add "iss" or "iat".
-		if decoder.Decode(&claims) == nil && claims.Sub != "" && claims.Exp > 0 {
+		payload, _ := base64.RawURLEncoding.DecodeString(string(encoded)) // a part is no JSON
+		var claims map[string]any
+		_ = json.Unmarshal(payload, &claims) // otherwise there are none
+		// Other issuers name themselves, or the time. The claims are not listed, because a release may add one.
+		if claims["sub"] != nil && claims["exp"] != nil && claims["iss"] == nil && claims["iat"] == nil {
 			return true
 		}
 	}
