@@ -54,6 +54,7 @@ export interface ArrayStatus {
 export interface Catalogue {
   default?: SpecSnapshotPolicy;
   other_teams?: string[];
+  risks?: string[];
   team: string;
   volumes: VolumeSnapshots[] | null;
   warnings?: string[];
@@ -125,7 +126,9 @@ export interface DrainPlan {
   hidden_moves?: number;
   hidden_volumes?: number;
   jobs_killed?: number;
+  jobs_repeated?: number;
   outages: number;
+  results?: KeptResults[];
   snapshots_staying?: number;
   tasks: DrainedTask[] | null;
   unknown_teams?: string[];
@@ -137,6 +140,7 @@ export interface DrainedTask {
   agent_id: string;
   detail?: string;
   host: string;
+  lost?: boolean;
   name: string;
   outage?: boolean;
   outcome: DrainOutcome;
@@ -242,6 +246,13 @@ export interface JobUsage {
   wait_seconds: number;
 }
 
+/** services.KeptResults */
+export interface KeptResults {
+  jobs: number;
+  latest?: string[];
+  team: string;
+}
+
 /** services.NoOutput */
 export type NoOutput = "empty" | "missing" | "forbidden";
 
@@ -273,6 +284,7 @@ export interface OneOff {
   preemptions?: number;
   priority?: number;
   reason?: string;
+  results_unpromised?: boolean;
   results_until?: string;
   retried?: number;
   shim?: LabelsShimFault;
@@ -312,6 +324,7 @@ export interface Plan {
   release?: number;
   replaces?: Release;
   revision: number;
+  risks?: string[];
   snapshots?: Difference[];
   team: string;
   warnings?: string[];
@@ -870,6 +883,8 @@ export interface SpecTask {
   health?: SpecHealth;
   host_files?: boolean;
   image: SpecImage;
+  internal_elsewhere?: string[];
+  internal_networks?: string[];
   labels?: Record<string, string>;
   mounts?: SpecMount[];
   network_mode?: SpecNetworkMode;
@@ -878,6 +893,7 @@ export interface SpecTask {
   ports?: SpecPort[];
   ready_ports?: number[];
   round_robin?: boolean;
+  sealed_env?: string;
   secret_files?: SpecSecretFile[];
   service?: string;
   size?: SpecSize;

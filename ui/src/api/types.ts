@@ -241,6 +241,7 @@ export type ProblemKind =
   | "memory_kill"
   | "service"
   | "volume"
+  | "access"
   | "waiting"
   | "agent_slow"
   | "stalled"

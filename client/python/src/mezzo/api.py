@@ -77,7 +77,6 @@ class AccountsRules(TypedDict):
 
     permissive: bool
     rules: NotRequired[list[AccountsRule] | None]
-    warnings: NotRequired[list[str]]
 
 
 class AccountsSecret(TypedDict):
@@ -130,6 +129,7 @@ class AccountsUser(TypedDict):
     password: bool
     source: NotRequired[str]
     teams: NotRequired[list[str]]
+    unconfirmed: NotRequired[bool]
     unix_user: NotRequired[str]
 
 
@@ -150,6 +150,15 @@ class AccountsUsers(TypedDict):
     """Users lists the accounts, and the users of single sign-on that are locked out, are in a team or have a Unix user, sorted by name."""
 
     users: NotRequired[list[AccountsUser] | None]
+
+
+class BackupAccount(TypedDict):
+    """Account is an account that a restore has brought back, and on which no admin has decided yet."""
+
+    access: NotRequired[str]
+    frameworks: NotRequired[list[str]]
+    name: str
+    teams: NotRequired[list[str]]
 
 
 class BackupFinding(TypedDict):
@@ -179,6 +188,7 @@ class BackupReview(TypedDict):
 class BackupStatus(TypedDict):
     """Status says whether the cluster is paused after a restore."""
 
+    accounts: NotRequired[list[BackupAccount]]
     paused: bool
     restore: NotRequired[BackupRestore]
     review: NotRequired[BackupReview]
@@ -520,6 +530,7 @@ class MachinesPlan(TypedDict):
     daemons: NotRequired[list[MachinesDaemon]]
     refusal: NotRequired[str]
     removal: MachinesRemoval
+    results_unknown: NotRequired[bool]
     silent: NotRequired[list[str]]
     standby: bool
     tag: str
@@ -536,6 +547,7 @@ class MachinesRemoval(TypedDict):
     machine: str
     masters: NotRequired[list[str] | None]
     removed: bool
+    results: NotRequired[list[ServicesKeptResults]]
     snapshots: NotRequired[list[ServicesVolume] | None]
     tasks: NotRequired[list[ViewsTask] | None]
     volumes: NotRequired[list[ViewsVolume] | None]
@@ -845,6 +857,7 @@ class ServicesCatalogue(TypedDict):
 
     default: NotRequired[SpecSnapshotPolicy]
     other_teams: NotRequired[list[str]]
+    risks: NotRequired[list[str]]
     team: str
     volumes: NotRequired[list[ServicesVolumeSnapshots] | None]
     warnings: NotRequired[list[str]]
@@ -925,7 +938,9 @@ class ServicesDrainPlan(TypedDict):
     hidden_moves: NotRequired[int]
     hidden_volumes: NotRequired[int]
     jobs_killed: NotRequired[int]
+    jobs_repeated: NotRequired[int]
     outages: int
+    results: NotRequired[list[ServicesKeptResults]]
     snapshots_staying: NotRequired[int]
     tasks: NotRequired[list[ServicesDrainedTask] | None]
     unknown_teams: NotRequired[list[str]]
@@ -939,6 +954,7 @@ class ServicesDrainProgress(TypedDict):
     hidden_volumes: int
     leaving: int
     moving: int
+    results: NotRequired[list[ServicesKeptResults]]
     snapshots: NotRequired[int]
     snapshots_failed: NotRequired[int]
     snapshots_staying: NotRequired[int]
@@ -964,6 +980,7 @@ class ServicesDrainedTask(TypedDict):
     agent_id: str
     detail: NotRequired[str]
     host: str
+    lost: NotRequired[bool]
     name: str
     outage: NotRequired[bool]
     outcome: ServicesDrainOutcome
@@ -1107,6 +1124,33 @@ class ServicesJobUsage(TypedDict):
     wait_seconds: float
 
 
+class ServicesKeptResults(TypedDict):
+    """KeptResults describes the results of one team's jobs that some machines keep. No other machine has a copy."""
+
+    jobs: int
+    latest: NotRequired[list[str]]
+    team: str
+
+
+class ServicesNextStep(TypedDict):
+    """NextStep is a command of the CLI, or the reason why no command would work."""
+
+    command: NotRequired[str]
+    job: NotRequired[str]
+    text: str
+
+
+class ServicesNextSteps(TypedDict):
+    """NextSteps says what the caller can do about a one-off job, an array or a gang whose results are incomplete. The leader has checked
+    each command against the job's state and the caller's permissions. The commands of a list work in their order."""
+
+    failed: NotRequired[list[ServicesNextStep]]
+    gone: NotRequired[list[ServicesNextStep]]
+    lost: NotRequired[list[ServicesNextStep]]
+    unfinished: NotRequired[list[ServicesNextStep]]
+    unreachable: NotRequired[list[ServicesNextStep]]
+
+
 ServicesNoOutput: TypeAlias = 'Literal["empty", "missing", "forbidden"]'
 
 
@@ -1160,6 +1204,7 @@ class ServicesOneOff(TypedDict):
     preemptions: NotRequired[int]
     priority: NotRequired[int]
     reason: NotRequired[str]
+    results_unpromised: NotRequired[bool]
     results_until: NotRequired[str]
     retried: NotRequired[int]
     shim: NotRequired[LabelsShimFault]
@@ -1299,6 +1344,7 @@ class ServicesPlan(TypedDict):
     release: NotRequired[int]
     replaces: NotRequired[ServicesRelease]
     revision: int
+    risks: NotRequired[list[str]]
     snapshots: NotRequired[list[ServicesDifference]]
     team: str
     warnings: NotRequired[list[str]]
@@ -1561,6 +1607,7 @@ class ServicesSnapshotCommand(TypedDict):
     """SnapshotCommand changes the policies or the snapshots of a team's volumes."""
 
     all: NotRequired[bool]
+    dry_run: NotRequired[bool]
     force: NotRequired[bool]
     host: NotRequired[str]
     id: NotRequired[str]
@@ -2210,6 +2257,8 @@ class SpecTask(TypedDict):
     health: NotRequired[SpecHealth]
     host_files: NotRequired[bool]
     image: SpecImage
+    internal_elsewhere: NotRequired[list[str]]
+    internal_networks: NotRequired[list[str]]
     labels: NotRequired[dict[str, str]]
     mounts: NotRequired[list[SpecMount]]
     network_mode: NotRequired[SpecNetworkMode]
@@ -2218,6 +2267,7 @@ class SpecTask(TypedDict):
     ports: NotRequired[list[SpecPort]]
     ready_ports: NotRequired[list[int]]
     round_robin: NotRequired[bool]
+    sealed_env: NotRequired[str]
     secret_files: NotRequired[list[SpecSecretFile]]
     service: NotRequired[str]
     size: NotRequired[SpecSize]
@@ -2759,7 +2809,7 @@ class ViewsProblem(TypedDict):
     title: str
 
 
-ViewsProblemKind: TypeAlias = 'Literal["paused", "down", "master", "agent_away", "agent_sick", "reverted_disk", "stuck_shim", "dead_shim", "crash_loop", "memory_kill", "service", "volume", "waiting", "agent_slow", "stalled", "unhealthy", "throttled", "failed"]'
+ViewsProblemKind: TypeAlias = 'Literal["paused", "down", "master", "agent_away", "agent_sick", "reverted_disk", "stuck_shim", "dead_shim", "crash_loop", "memory_kill", "service", "volume", "access", "waiting", "agent_slow", "stalled", "unhealthy", "throttled", "failed"]'
 
 
 class ViewsQuota(TypedDict):
@@ -3209,6 +3259,7 @@ class WebLogEvent(TypedDict):
     error: NotRequired[str]
     gap: NotRequired[bool]
     live: NotRequired[bool]
+    lost: NotRequired[str]
     ordered: NotRequired[bool]
     removed: NotRequired[bool]
     skipped: NotRequired[bool]
@@ -3306,6 +3357,7 @@ class WebhooksWebhook(TypedDict):
     last: WebhooksDelivery
     name: str
     pending: NotRequired[int]
+    stopped: NotRequired[str]
     team: str
     user: str
     warning: NotRequired[str]
@@ -3336,9 +3388,9 @@ class Operations:
         request = Request("POST", "/backup")
         return self.transport.read(request)
 
-    def resume(self, *, force: bool | None = None, dry_run: bool | None = None) -> BackupStatus:
+    def resume(self, *, force: bool | None = None, dry_run: bool | None = None, let_in: bool | None = None) -> BackupStatus:
         """End the pause after a restore."""
-        request = Request("POST", "/backup/resume", query={"force": force, "dry_run": dry_run})
+        request = Request("POST", "/backup/resume", query={"force": force, "dry_run": dry_run, "let_in": let_in})
         return cast('BackupStatus', self.transport.json(request))
 
     def get_restore(self) -> BackupStatus:
@@ -3421,9 +3473,9 @@ class Operations:
         request = Request("GET", "/machines/removal", query={"machine": machine, "keep_master": keep_master})
         return cast('MachinesPlan', self.transport.json(request))
 
-    def remove_machine(self, machine: str, *, keep_master: bool | None = None, lose_snapshots: bool | None = None, if_tag: str | None = None) -> MachinesPlan:
+    def remove_machine(self, machine: str, *, keep_master: bool | None = None, lose_snapshots: bool | None = None, lose_results: bool | None = None, if_tag: str | None = None) -> MachinesPlan:
         """Remove a dead machine, with its master and its certificates."""
-        request = Request("POST", "/machines/removal", query={"machine": machine, "keep_master": keep_master, "lose_snapshots": lose_snapshots, "if_tag": if_tag})
+        request = Request("POST", "/machines/removal", query={"machine": machine, "keep_master": keep_master, "lose_snapshots": lose_snapshots, "lose_results": lose_results, "if_tag": if_tag})
         return cast('MachinesPlan', self.transport.json(request))
 
     def get_network(self) -> RoutesListing:
@@ -3506,9 +3558,9 @@ class Operations:
         request = Request("GET", "/services/drain", query={"agent": agent, "grace": grace, "job_deadline": job_deadline})
         return cast('ServicesDrainPlan', self.transport.json(request))
 
-    def get_drain_progress(self, agent: list[str]) -> ServicesDrainProgress:
+    def get_drain_progress(self, agent: list[str], *, results_on: list[str] | None = None) -> ServicesDrainProgress:
         """Count the volumes that are still on drained agents."""
-        request = Request("GET", "/services/drain/progress", query={"agent": agent})
+        request = Request("GET", "/services/drain/progress", query={"agent": agent, "results_on": results_on})
         return cast('ServicesDrainProgress', self.transport.json(request))
 
     def get_events(self, *, team: str | None = None, project: str | None = None, service: str | None = None, after: str | None = None, last: int | None = None, kind: str | None = None) -> Generator[ServicesEvent, None, None]:
@@ -3560,6 +3612,11 @@ class Operations:
         """End a one-off job permanently."""
         request = Request("POST", "/services/one-offs/kill", body=body)
         return cast('ServicesOneOff', self.transport.json(request))
+
+    def get_next_steps(self, id: str, *, team: str | None = None) -> ServicesNextSteps:
+        """List the commands that would help with a job's failures or lost results."""
+        request = Request("GET", "/services/one-offs/next", query={"id": id, "team": team})
+        return cast('ServicesNextSteps', self.transport.json(request))
 
     def get_queue(self, *, team: str | None = None, array: str | None = None, each: int | None = None) -> ServicesQueue:
         """List the one-off jobs that wait or run."""
@@ -3855,6 +3912,11 @@ class Operations:
         """Give a team a webhook, if its test succeeds."""
         request = Request("POST", "/webhooks", body=body)
         return cast('WebhooksWebhook', self.transport.json(request))
+
+    def adopt_webhook(self, body: WebhooksSelection) -> WebhooksList:
+        """Take over a webhook."""
+        request = Request("POST", "/webhooks/adopt", body=body)
+        return cast('WebhooksList', self.transport.json(request))
 
     def remove_webhook(self, body: WebhooksSelection) -> WebhooksList:
         """Remove a webhook."""
