@@ -143,6 +143,9 @@ func lastOutput(sandbox, name string) *pb.Output {
 	if err != nil || len(out.GetTail()) == 0 {
 		return nil
 	}
+	if !tasklog.IsWhole(files.Place{Root: sandbox}, name) {
+		out.Cut = new(true)
+	}
 	return out
 }
 

@@ -103,8 +103,10 @@ func loadQueue(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref st
 	projectErr := l.loadProjectJobs(ctx, d, op, ref)
 	hasNoTeam := client.StatusOf(oneOffErr) == http.StatusBadRequest // A viewer sees the projects of all teams, but one queue at a time.
 	switch {
+	case oneOffErr == nil && ref == "" && errors.Is(projectErr, errs.Forbidden): // The list has all that the user may see.
+		op.Progress("the jobs of Compose files are left out: %s", errs.Text(projectErr))
 	case oneOffErr == nil && ref == "" && projectErr != nil:
-		op.Progress("warning: the jobs of Compose files are missing: %s", errs.Text(projectErr))
+		op.NoteIncomplete("The jobs of Compose files are missing: " + errs.Text(projectErr))
 	case oneOffErr == nil:
 	case ref == "" && (!hasNoTeam || projectErr != nil):
 		return nil, oneOffErr

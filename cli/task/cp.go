@@ -118,7 +118,7 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 		unpack := func(archive io.Reader) error { return local.Read(archive, options) }
 		switch {
 		case succeeded != nil:
-			err = copyResults(ctx, op, succeeded, fromTask, source, unpack, lacksFiles)
+			err = copyResults(ctx, op, succeeded, fromTask, source, links, unpack, lacksFiles)
 		case ended != nil:
 			err = copyFromSandbox(ctx, op, ended, source, links, unpack)
 		case toTask != "":

@@ -114,7 +114,8 @@ func describeCause(cause results.Cause, advice *results.Advice, source string) (
 // copyResults passes the archive of source in the sandbox of a single job, which has succeeded, to unpack. skipped reports afterwards
 // whether unpack has left out a file that the user has not agreed to skip.
 func copyResults(
-	ctx context.Context, op *cmdutil.Operator, job *services.OneOff, ref, source string, unpack func(io.Reader) error, skipped func() bool,
+	ctx context.Context, op *cmdutil.Operator, job *services.OneOff, ref, source string, links results.Links,
+	unpack func(io.Reader) error, skipped func() bool,
 ) error {
 	name, found := inSandbox(source, sandboxInImage)
 	if !found { // Only the task's record tells the path of a sandbox without an image.
@@ -126,7 +127,7 @@ func copyResults(
 			return notInSandbox(ref, source)
 		}
 	}
-	err := results.Download(ctx, op, job, name, unpack)
+	err := results.Download(ctx, op, job, name, links, unpack)
 	if errors.Is(err, results.ErrOldAgent) {
 		task := output.ShellWord(resolve.TaskIDOf(job))
 		return fmt.Errorf("%w; until then, `mezzo cp %s:PATH DIR` copies whatever the task has left", err, task)

@@ -111,7 +111,7 @@ func (c *nodeConfig) add(s *flags.Set) {
 		"Registries to contact without TLS, separated by commas.")
 	s.Bytes(&c.rotation.MaxBytes, "max_log_size",
 		"Start a new file when a task's stdout or stderr has reached this size. 0B lets the files grow "+
-			"forever.")
+			"forever. A job keeps at least 1 GiB of each in one file, or 90 % of its disk size.")
 	s.Int(&c.rotation.Files, "max_log_files",
 		"Number of files to keep for each of stdout and stderr, the current one included: stdout, stdout.1 "+
 			"and so on.")

@@ -62,7 +62,7 @@ func Elements(ctx context.Context, op *cmdutil.Operator, array *services.OneOff)
 	if err != nil {
 		return nil, err
 	}
-	cmdutil.WarnIncomplete(op.Progress, tasks.Incomplete)
+	op.NoteIncomplete(tasks.Incomplete)
 	for _, t := range tasks.Items {
 		id, retried := services.JobOf(t.ID)
 		if t.Framework != array.FrameworkID || t.Array != array.ID || listed[id] {

@@ -179,10 +179,12 @@ func Check(ctx context.Context, op *cmdutil.Operator, job *services.OneOff) (gon
 // calls unpack again.
 //
 // Errors: *MissingError, among others.
-func Download(ctx context.Context, op *cmdutil.Operator, job *services.OneOff, path string, unpack func(io.Reader) error) error {
+func Download(
+	ctx context.Context, op *cmdutil.Operator, job *services.OneOff, path string, links Links, unpack func(io.Reader) error,
+) error {
 	var missing error
 	err := visit(ctx, op, []attempt{attemptOf(job)}, func(ctx context.Context, from *source, a attempt) error {
-		return from.download(ctx, a.request(path, Links{}), unpack)
+		return from.download(ctx, a.request(path, links), unpack)
 	}, func(_ attempt, err error) { missing = err })
 	return errors.Join(err, missing)
 }

@@ -46,7 +46,7 @@ func TestDownloadAfterBrokenConnection(t *testing.T) {
 			LeaderTimeout: time.Minute, Progress: t.Logf,
 		}
 		calls := 0
-		err := Download(t.Context(), op, &services.OneOff{ID: "j", AgentID: "a"}, "out", func(archive io.Reader) error {
+		err := Download(t.Context(), op, &services.OneOff{ID: "j", AgentID: "a"}, "out", Links{}, func(archive io.Reader) error {
 			calls++
 			_, err := io.ReadAll(archive)
 			return err

@@ -118,14 +118,14 @@ func (m machine) memory(t *testing.T) {
 }
 
 // cpuAndOutput checks that a task is throttled. On the way, it uses the code that each architecture has for itself: the init,
-// which passes on the stop signal, and the rotation of the output, first in the shim and then in a logger.
+// which passes on the stop signal, and the rotation of the output in a logger.
 func (m machine) cpuAndOutput(t *testing.T) {
-	const command = `trap "echo stopped; exit" TERM; yes 123456789 | head -c 3000000; echo written; yes >/dev/null & yes >/dev/null & wait`
-	id := m.sh(t, "mezzo run -d -q --wait 30m --cpus 0.5 --mem 64 --kill-grace 5m "+image+" "+cluster.Quote("sh", "-c", command))
+	const command = `trap "echo stopped; exit" TERM; yes 123456789 | head -c 12000000; echo written; yes >/dev/null & yes >/dev/null & wait`
+	id := m.sh(t, "mezzo run -d -q --wait 30m --cpus 0.5 --mem 64 --disk 10MiB --kill-grace 5m "+image+" "+cluster.Quote("sh", "-c", command))
 	t.Cleanup(func() { _, _, _ = m.Try(context.Background(), m.node, "mezzo kill "+id) }) // it has usually ended
 	m.await(t, "mezzo logs --tail 1 "+id+" | grep -x written")
 	m.sh(t, "pgrep -f '^mezzo-logger'")
-	m.sh(t, "mezzo exec -T "+id+` sh -c 'test -s "$MESOS_SANDBOX/stdout.2"' </dev/null`)
+	m.sh(t, "mezzo exec -T "+id+` sh -c 'test -e "$MESOS_SANDBOX/.stdout.cut"' </dev/null`)
 
 	// The kernel counts periods of 100 ms. Two busy processes use up their half of each. A starved guest overshoots a little.
 	const stat = `cgroup=$(sed 's/^0:://; s|/ctr$||' "/proc/$(pgrep -ox yes)/cgroup")
