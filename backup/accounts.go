@@ -35,7 +35,7 @@ func (s *Server) unconfirmed(r *http.Request) (all []api.Account) {
 	if len(names) == 0 {
 		return nil
 	}
-	frameworks := frameworksByAccount(s.deps.Ensemble.State())
+	frameworks := frameworksByAccount(s.deps.Ensemble.State().All(registry.Prefix))
 	for _, name := range names {
 		a := v.Accounts[name]
 		all = append(all, api.Account{Name: name, Access: string(a.Level), Teams: a.Teams, Frameworks: frameworks[name]})
@@ -44,9 +44,9 @@ func (s *Server) unconfirmed(r *http.Request) (all []api.Account) {
 }
 
 // frameworksByAccount returns the names of the frameworks that have a failover timeout, by the account that can subscribe them again.
-func frameworksByAccount(variables *state.State) map[string][]string {
+func frameworksByAccount(variables []state.Variable) map[string][]string {
 	all := map[string][]string{}
-	for _, v := range variables.All(registry.Prefix) {
+	for _, v := range variables {
 		record, _ := registry.Decode(registry.Change{Name: v.Name(), Value: v.Value()}) // the master reports a damaged record
 		if f, ok := record.(*pb.Framework); ok && f.GetState() != pb.Framework_REMOVED && f.GetInfo().GetFailoverTimeout() > 0 {
 			account := cmp.Or(labels.Value(f.GetInfo().GetLabels(), labels.Login), f.GetInfo().GetPrincipal())

@@ -98,7 +98,7 @@ func (v *View) Policy(own *access.Rules) *access.Policy {
 // Check returns an error if the login under which c authenticated has ended. It accepts a generation
 // that is newer than v, because a master has vouched for it and this server is merely behind.
 //
-// Errors: errs.Invalid.
+// Errors: errs.Invalid; errs.Unavailable for a framework during the pause after a restore.
 func (v *View) Check(c access.Caller) error {
 	a := v.Accounts[c.Principal]
 	// Root on a master must be able to unlock, and an admin must be able to end the pause after a restore.
@@ -111,8 +111,12 @@ func (v *View) Check(c access.Caller) error {
 	case c.Principal == "" || c.Generation > v.Version:
 		return nil
 	case isLocked && a.Unconfirmed:
+		class := errs.Invalid
+		if v.Paused && c.Level == access.Framework { // A scheduler gives up if its login is refused, but it waits out an outage.
+			class = errs.Unavailable
+		}
 		return fmt.Errorf("%s is locked since the masters were restored, until an admin runs `mezzo user unlock %s`: %w",
-			c.Principal, grant.ShellWord(c.Principal), errs.Invalid)
+			c.Principal, grant.ShellWord(c.Principal), class)
 	case isLocked && (!a.Removed || c.Generation == a.Generation):
 		return fmt.Errorf("%s is locked out; an administrator can run `mezzo user unlock`: %w", c.Principal, errs.Invalid)
 	case c.Generation != a.Generation:

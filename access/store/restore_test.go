@@ -64,6 +64,9 @@ func TestRestoreLocksAccounts(t *testing.T) {
 		}
 	}
 	expect("adm", "fired", "root")
+	if err := st.View().Check(access.Caller{Principal: "ann", Level: access.Framework}); !errors.Is(err, errs.Unavailable) {
+		t.Errorf("a framework gets %v, and would not try again", err)
+	}
 	mustChange(t, st, directory.SetLocked("cat", false))
 	expect("adm", "cat", "fired", "root")
 	mustChange(t, st, directory.EndPause("adm"))
