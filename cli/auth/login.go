@@ -148,7 +148,7 @@ func endToken(ctx context.Context, d cmdutil.Deps, name string) error {
 	if err == nil { // A master also accepts that request for a token that it can't end.
 		err = cmp.Or(op.Exchange(ctx, "/whoami", nil, &accounts.Identity{}), errors.New("the leader still accepts it"))
 	}
-	if client.StatusOf(err) == http.StatusUnauthorized {
+	if _, refused := errors.AsType[*login.RequiredError](err); refused {
 		return nil
 	}
 	return err
