@@ -15,7 +15,8 @@ const typeScriptPath = "../../../ui/src/api/services.ts"
 
 // webTypes lists the types of package services that the web UI sends or receives. The types that they contain are generated too.
 var webTypes = []string{
-	"Catalogue", "Command", "DrainPlan", "Event", "Failure", "JobHistory", "Plan", "Queue", "Release", "Run", "Status", "Version",
+	"Catalogue", "Command", "DrainPlan", "Event", "Failure", "JobHistory", "NextSteps", "Plan", "Queue", "Release", "Run", "Status",
+	"Version",
 }
 
 // webNames has the web UI's names for some schemas, whose own names would be ambiguous there. Others only lose the prefix "Services".

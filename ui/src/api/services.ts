@@ -253,6 +253,22 @@ export interface KeptResults {
   team: string;
 }
 
+/** services.NextStep */
+export interface NextStep {
+  command?: string;
+  job?: string;
+  text: string;
+}
+
+/** services.NextSteps */
+export interface NextSteps {
+  failed?: NextStep[];
+  gone?: NextStep[];
+  lost?: NextStep[];
+  unfinished?: NextStep[];
+  unreachable?: NextStep[];
+}
+
 /** services.NoOutput */
 export type NoOutput = "empty" | "missing" | "forbidden";
 
