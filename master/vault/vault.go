@@ -100,6 +100,9 @@ func (v *Vault) PutAll(all []*pb.Secret) (changes []registry.Change, err error) 
 				v.set(old)
 			}
 		}
+		if len(changes) > 0 {
+			err = fmt.Errorf("no secret was stored, because after %d of them: %w", len(changes), err)
+		}
 		return nil, err
 	}
 	return changes, nil

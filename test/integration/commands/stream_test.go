@@ -67,6 +67,20 @@ func testStream(t *testing.T, c *native.Cluster) {
 		if err := logs.Run(); err != nil || logged.Load() != size {
 			t.Errorf("the log has %d of %d bytes: %v\n%s", logged.Load(), size, err, logs.stderr.String())
 		}
+		for _, workDir := range []string{"*", "*/*"} {
+			sandboxes, _ := filepath.Glob(filepath.Join(c.Dir, workDir, "slaves/*/frameworks/*/executors/large-*"))
+			for _, dir := range sandboxes {
+				testenv.Until(t, "the agent has recorded the task", func() bool {
+					return strings.Contains(run(t, c, "describe", "large").stdout, "Last output")
+				})
+				if err := os.RemoveAll(dir); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		if r := run(t, c, "logs", "large"); r.code != 1 || r.stdout == "" || !strings.Contains(r.stderr, "only its last lines are left") {
+			t.Errorf("without the sandbox: exit code %d and %d bytes:\n%s", r.code, len(r.stdout), r.stderr)
+		}
 	})
 	t.Run("a job whose output has outgrown its disk size", func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "compose.yaml")
