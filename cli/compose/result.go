@@ -38,7 +38,7 @@ type Result struct {
 	// ExternalNetworks names the networks that services join, and that the files mark as external.
 	ExternalNetworks []string `json:"-"`
 
-	secrets   secretFacts
+	secrets   secretFacts      // see SourceOf and MayHaveLost
 	unsetUses map[string][]use // where the files use each variable that is not set, by the key of its note
 	hidden    []string         // values of variables that look like passwords
 	common    map[string]bool  // those of them that the files or a path also contain

@@ -49,7 +49,7 @@ For seven days, mezzo volumes undelete can restore a deleted volume. Until then 
 	cmd.Flags().StringVarP(&load.Name, "project", "p", "", "`name` of the project")
 	cmd.Flags().BoolVarP(&volumes, "volumes", "v", false, "also delete the project's volumes, with their data")
 	cmd.Flags().BoolVar(&how.Purge, "purge", false, "with --volumes: free their disk space at once; this can't be undone")
-	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask before deleting volumes, or before stopping a task that may still be setting up its data")
+	cmd.Flags().BoolVar(&yes, "yes", false, "don't ask before deleting volumes, or before stopping a task that may be setting up its data")
 	origin.AddFlag(cmd.Flags())
 	cmdutil.AcceptFlags(cmd, "prune") // it removes all services of the project, whatever the file has
 	cmd.Flags().SetNormalizeFunc(cmdutil.ComposeFlagNames)
