@@ -29,6 +29,7 @@ func TestUploads(t *testing.T) {
 		}{
 			{"images", images}, {"bundles", bundles}, {"tenants", tenants}, {"limits", limits}, {"directories", directories},
 			{"builds", builds}, {"compose", compose}, {"faults", faults}, {"garbage", garbage}, {"rollback", rollback},
+			{"credentials", credentials},
 		} {
 			n.Logf("story: %s", story.name)
 			story.tell(ann, bob)
