@@ -110,7 +110,9 @@ function results({ results_until, results_unpromised }: OneOff): string {
 
 function NextStep({ team, job }: { team: string; job: OneOff }) {
   const { failed = [], lost = [] } = useLive<NextSteps>("services/one-offs/next", { team, id: job.id }).data ?? {};
-  const steps = [...failed, ...lost].map(({ command, job: id, text }) => (command ? `\`mezzo ${command} ${shell(id ?? "")}\` ${text}` : text));
+  const steps = [...failed, ...lost].map(({ command, job: id, text }) =>
+    command ? `\`mezzo ${command} ${shell(id ?? "")}\` ${text}` : text,
+  );
   const summary = `${plural(failedCount(job), job.gang ? "rank" : "element")} did not succeed.`;
   const text = steps.length > 0 ? `${summary} Next: ${forTeam(steps.join(", and "), team)}.` : summary;
   return (
