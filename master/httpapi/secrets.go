@@ -316,6 +316,9 @@ func (h *secretStore) changeSecret(w http.ResponseWriter, r *http.Request, call 
 
 // put stores some secrets, whose IDs are ids, in one change of the registry.
 func (h *secretStore) put(r *http.Request, ids []vault.ID, puts []*master.Call_PutSecret) (err error) {
+	if len(puts) == 0 {
+		return fmt.Errorf("put_secrets is missing: %w", errs.Invalid)
+	}
 	sealed := make([]*stored.Secret, len(puts))
 	for i, put := range puts {
 		if sealed[i], err = h.seal(ids[i], put.GetValue(), put.GetPlain()); err != nil {
