@@ -27,12 +27,14 @@ func DescribeMasters(ctx context.Context, addrs []string, config *tls.Config) []
 		host, _, _ := net.SplitHostPort(addr)
 		m := &all[i]
 		m.Title, m.Names = "master "+addr, []string{host}
+		m.Remembered, m.Silent = config != nil && len(addrs) > 1, true
 		asking.Go(ctx, func() {
 			resp, err := httpcall.Send(ctx, MasterClient(config), scheme+addr, httpcall.Request{Path: discovery.Path})
 			if err != nil {
 				return
 			}
 			defer resp.Body.Close()
+			m.Silent = false
 			if resp.TLS != nil {
 				m.Names = append(m.Names, resp.TLS.PeerCertificates[0].DNSNames...)
 			}

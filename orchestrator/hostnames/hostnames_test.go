@@ -62,8 +62,8 @@ func (w *world) lead(t *testing.T) *hostnames.Registry {
 		w.stored = map[string]state.Variable{}
 	}
 	machines := func(context.Context) ([]hostnames.Machine, error) { return w.machines, nil }
-	r, err := hostnames.Open(t.Context(), hostnames.Deps{Store: w, Prefix: "p/", Certificates: w, Machines: machines},
-		slices.Collect(maps.Values(w.stored)))
+	stored := slices.DeleteFunc(slices.Collect(maps.Values(w.stored)), func(v state.Variable) bool { return !strings.HasPrefix(v.Name(), "p/") })
+	r, err := hostnames.Open(t.Context(), hostnames.Deps{Store: w, Prefix: "p/", Certificates: w, Machines: machines}, stored)
 	want(t, err, nil)
 	return r
 }
