@@ -199,6 +199,7 @@ func (e *containerdEngine) stage(ctr createRequest) (root snapshot, err error) {
 	if err := e.cfg.initDir(ctr.id).install(ctr.spec.Process); err != nil {
 		return nil, err
 	}
+	e.cfg.spareLifelines().refill()
 	if ctr.spec.Process.Args[0] == tasktool.Path {
 		if err := e.cfg.installTool(e.cfg.initDir(ctr.id)); err != nil {
 			return nil, err

@@ -83,17 +83,19 @@ func (e *containerdEngine) exec(
 	if err := lookUpCommand(rec.pid, procSpec, rec.labels); err != nil {
 		return nil, err
 	}
-	p.lifeline, err = e.cfg.initDir(rec.id).openLifeline(p.id)
-	switch {
+	hasInput := streams.Stdin != nil && !p.terminal
+	p.lifeline, err = e.cfg.spareLifelines().open(e.cfg.initDir(rec.id), p.id, hasInput)
+	if err == nil && hasInput {
+		err = p.holdInput(procSpec)
+	}
+	switch isFull := diskspace.IsFull(err); {
 	case err == nil:
-		if streams.Stdin != nil && !p.terminal {
-			if err := p.holdInput(); err != nil {
-				return nil, errors.Join(err, p.remove(ctx))
-			}
-		}
-		procSpec = underInit(procSpec, filepath.Join(initMount, p.id))
-	case !diskspace.IsFull(err): // Without a free inode, the process runs without an init, so its descendants may outlive it.
-		return nil, err
+		procSpec = underInit(procSpec, filepath.Join(initMount, p.id), hasInput)
+	case isFull && hasInput: // Without the init, the command could take an interrupted input for a complete one.
+		err = fmt.Errorf("the agent's disk is too full to run a command with input; free some space, or pass --stdin=false: %w", errs.Exhausted)
+		return nil, errors.Join(err, p.remove(ctx))
+	case !isFull: // Without a free inode, the process runs without an init, so its descendants may outlive it.
+		return nil, errors.Join(err, p.remove(ctx))
 	}
 	encoded, err := typeurl.MarshalAny(procSpec)
 	if err != nil {
@@ -292,6 +294,9 @@ func (p *containerdProcess) remove(ctx context.Context) error {
 	}
 	if p.lifeline != nil {
 		err = errors.Join(err, tenantfs.RemoveAll(p.lifeline.Name()))
+		if p.holdsInput {
+			p.e.cfg.spareLifelines().refill()
+		}
 	}
 	p.removed = true
 	close(p.removedCh)

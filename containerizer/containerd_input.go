@@ -12,18 +12,14 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
+	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
-
-	"mezzo/internal/diskspace"
 )
 
 // holdInput asks the init of a process that has not started to keep stdin open. If an earlier release has launched the container,
-// holdInput first gives it the present init. A full disk prevents that, and the process then runs without this protection.
-func (p *containerdProcess) holdInput() error {
-	err := p.e.cfg.initDir(p.container).upgrade()
-	if diskspace.IsFull(err) {
-		return nil
-	}
+// holdInput first gives it the present init.
+func (p *containerdProcess) holdInput(spec *specs.Process) error {
+	err := p.e.cfg.initDir(p.container).upgrade(spec)
 	if err == nil {
 		_, err = p.lifeline.Write([]byte{0})
 	}

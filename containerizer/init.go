@@ -73,7 +73,7 @@ func withInit(ctr createRequest) *specs.Spec {
 	spec := *ctr.spec
 	spec.Mounts = append(slices.Clip(spec.Mounts), bindAsIs(stagedInit(ctr.staging), initMount))
 	if ctr.labels[labelInit] == initFirst {
-		spec.Process = underInit(spec.Process, "")
+		spec.Process = underInit(spec.Process, "", true /* mayGetInput */)
 	}
 	return &spec
 }
@@ -86,10 +86,11 @@ func (d initDir) install(p *specs.Process) error {
 	return nil
 }
 
-// upgrade replaces the init in d if an earlier release has written it. An init that already runs is not affected.
-func (d initDir) upgrade() error {
+// upgrade replaces the init in d if an earlier release has written it, so that it suits the process p. An init that already runs is
+// not affected.
+func (d initDir) upgrade(p *specs.Process) error {
 	present, err := os.ReadFile(d.executable())
-	if wanted := tinyinit.Upgraded(present); err == nil && !bytes.Equal(present, wanted) {
+	if wanted := tinyinit.Upgraded(present, initNeedsKill(p)); err == nil && !bytes.Equal(present, wanted) {
 		return d.write(wanted)
 	}
 	return err
@@ -131,23 +132,6 @@ func (d initDir) stage(staging stagingDir) error {
 	}, nil)
 }
 
-// openLifeline creates the lifeline of an extra process. Closing it kills that process and all its
-// descendants. The caller must also remove the file.
-func (d initDir) openLifeline(execID string) (*os.File, error) {
-	path := filepath.Join(string(d), execID)
-	if err := unix.Mkfifo(path, 0o400); err != nil {
-		return nil, fmt.Errorf("create FIFO %s: %w", path, err)
-	}
-	if err := os.Chmod(path, 0o444); err != nil {
-		return nil, errors.Join(err, os.Remove(path))
-	}
-	f, err := os.OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW, 0) // O_WRONLY would wait for a reader
-	if err != nil {
-		return nil, errors.Join(err, os.Remove(path))
-	}
-	return f, nil
-}
-
 // removeLeftovers removes the lifelines and the tool that an earlier agent process left. It ignores errors,
 // because d is removed with its container anyway.
 func (d initDir) removeLeftovers() {
@@ -161,26 +145,32 @@ func (d initDir) removeLeftovers() {
 }
 
 // underInit returns a copy of p that runs under the init. lifeline is a path in the container, or
-// empty for PID 1.
-func underInit(p *specs.Process, lifeline string) *specs.Process {
+// empty for PID 1. With mayGetInput, the init must be that of install or upgrade.
+func underInit(p *specs.Process, lifeline string, mayGetInput bool) *specs.Process {
 	wrapped := *p
 	wrapped.Args = append([]string{initPath}, tinyinit.Args(lifeline, p.Args, p.Env)...)
 	if initNeedsKill(p) {
 		caps := *p.Capabilities
-		for _, set := range []*[]string{&caps.Bounding, &caps.Permitted, &caps.Effective} {
-			*set = append(slices.Clip(*set), "CAP_KILL")
+		sets := []*[]string{&caps.Bounding, &caps.Permitted, &caps.Effective}
+		if mayGetInput && !p.NoNewPrivileges && p.User.UID != 0 { // Only an ambient capability survives an ordinary user's execve.
+			sets = append(sets, &caps.Inheritable, &caps.Ambient)
+		}
+		for _, set := range sets {
+			if !slices.Contains(*set, "CAP_KILL") {
+				*set = append(slices.Clip(*set), "CAP_KILL")
+			}
 		}
 		wrapped.Capabilities = &caps
 	}
 	return &wrapped
 }
 
-// initNeedsKill reports whether p can switch to a user that its init could not signal, as with
-// cap-drop=ALL and cap-add=SETUID. The init then gets CAP_KILL. That gives the container no new power,
-// since a process with CAP_SETUID can become any user in order to signal it.
+// initNeedsKill reports whether p can switch to a user that its init could not signal: with cap-drop=ALL and cap-add=SETUID, or
+// through sudo in a privileged container. The init then gets CAP_KILL, and keeps it from the command. That gives the container no
+// new power, since a process that can become any user can also signal it.
 func initNeedsKill(p *specs.Process) bool {
 	c := p.Capabilities
-	return c != nil && slices.Contains(c.Permitted, "CAP_SETUID") && !slices.Contains(c.Permitted, "CAP_KILL")
+	return c != nil && (!p.NoNewPrivileges || slices.Contains(c.Permitted, "CAP_SETUID") && !slices.Contains(c.Permitted, "CAP_KILL"))
 }
 
 // initReadyTimeout bounds awaitInit. It is many periods of the CPU quota.

@@ -37,7 +37,11 @@ func (c checker) capabilities() error {
 	if p.Capabilities == nil { // the runtime would leave it all of its own
 		return c.g.CheckHost(grant.Privileged, "its capabilities are not limited")
 	}
-	if err := onlyFields(*p.Capabilities, "Bounding", "Permitted", "Effective"); err != nil || !p.NoNewPrivileges {
+	rest := *p.Capabilities
+	if initsOwn := []string{"CAP_KILL"}; !p.NoNewPrivileges && slices.Equal(rest.Inheritable, initsOwn) && slices.Equal(rest.Ambient, initsOwn) {
+		rest.Inheritable, rest.Ambient = nil, nil // The init must be able to stop what sudo starts.
+	}
+	if err := onlyFields(rest, "Bounding", "Permitted", "Effective"); err != nil || !p.NoNewPrivileges {
 		return err
 	}
 	for _, name := range held(p.Capabilities) {

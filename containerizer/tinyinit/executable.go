@@ -36,9 +36,10 @@ func code() []byte {
 }
 
 // Upgraded returns this release's init, with the setting of the init that Executable has returned in this or an earlier release.
-func Upgraded(executable []byte) []byte {
+// dropKill turns that setting on.
+func Upgraded(executable []byte, dropKill bool) []byte {
 	const at = dataOffset + int(unsafe.Offsetof(preset{}.dropKill))
-	return Executable(len(executable) > at && executable[at] != 0)
+	return Executable(dropKill || len(executable) > at && executable[at] != 0)
 }
 
 // Executable returns the init as an ELF file for this machine. With dropKill, the init keeps

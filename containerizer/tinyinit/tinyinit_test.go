@@ -230,7 +230,7 @@ func TestUpgraded(t *testing.T) {
 	for setting, dropKill := range []bool{false, true} {
 		earlier := make([]byte, 5000)
 		earlier[256+16] = byte(setting)
-		if !bytes.Equal(Upgraded(earlier), Executable(dropKill)) {
+		if !bytes.Equal(Upgraded(earlier, false), Executable(dropKill)) {
 			t.Errorf("the setting %t is lost", dropKill)
 		}
 	}
