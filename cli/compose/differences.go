@@ -63,7 +63,7 @@ var differences = []difference{
 	{
 		id: "uploaded-paths", reason: ofCluster,
 		docker: "a relative path is shared with your machine, in both directions",
-		mezzo:  "relative paths are copied to the cluster: what tasks write stays there, and ends the updates of that directory",
+		mezzo:  "relative paths are copied to the cluster: what tasks write stays there, and an edit of the same file fails",
 		advice: "see [Files and data](../guides/services.md#files-and-data)",
 		applies: func(s *service) bool {
 			return slices.ContainsFunc(s.task.Mounts, func(m spec.Mount) bool {

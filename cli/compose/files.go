@@ -56,8 +56,12 @@ func (s *service) addConfig(u upload, file spec.SecretFile) {
 		content, err = readFile(u.path, secrets.MaxValueBytes)
 	}
 	if err != nil || len(content) > secrets.MaxValueBytes {
-		s.adapt("configs", "only a file of up to %d KiB gets its uid, gid and mode, so %s belongs to root, and all users can read it",
-			secrets.MaxValueBytes>>10, u.target)
+		const why = "only a file of up to %d KiB gets its uid, gid and mode, so %s belongs to root, and all users can read it"
+		if a.Mode != nil && *a.Mode&0o004 == 0 {
+			s.refuse("configs", why+"; remove mode if that is fine", secrets.MaxValueBytes>>10, u.target)
+		} else {
+			s.adapt("configs", why, secrets.MaxValueBytes>>10, u.target)
+		}
 		s.uploads = append(s.uploads, u)
 		return
 	}

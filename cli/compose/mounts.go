@@ -22,7 +22,7 @@ import (
 //
 //	./nginx.conf           a file that exists       uploaded; part of the version
 //	./html with :ro        a directory that exists  uploaded; part of the version
-//	./data                 any other directory      a volume with those files, and their edits until a task changes it
+//	./data                 any other directory      a volume with those files, into which their edits are merged
 //	./data/db and ./data   nested directories       one volume, so that both see the same files
 //	/srv/media             an absolute path         that path on the agent
 
@@ -70,6 +70,11 @@ func (s *service) allMounts(seen []string) []types.ServiceVolumeConfig {
 		other := s.active[name]
 		if other == nil || slices.Contains(seen, name) {
 			s.refuse("volumes_from", "%s is not another service of this project; mount its volumes by their names", from)
+			continue
+		}
+		if len(other.in.Volumes)+len(other.in.VolumesFrom) == 0 {
+			s.refuse("volumes_from", "the file lists no volumes for %s, and the VOLUMEs of its image can't be shared; "+
+				"mount a named volume in both services", name)
 			continue
 		}
 		s.adapt("volumes_from", "the service mounts what the file lists for %s, but not the VOLUMEs of its image", name)
@@ -208,12 +213,9 @@ func (s *service) mountDirectory(m spec.Mount, name, root string) {
 			origin, m.Source)
 	case seed.digest == "":
 		s.adapt("volumes", "%s becomes the volume %s, which keeps the service on one agent", origin, m.Source)
-	case m.ReadOnly:
-		m.Bundle = seed.digest
-		s.warn("volumes", "%s becomes the volume %s, because another mount writes there; edits arrive until a task changes it", origin, m.Source)
 	default:
 		m.Bundle = seed.digest
-		s.warn("volumes", "%s becomes the volume %s; edits arrive until a task changes it", origin, m.Source)
+		s.adapt("volumes", "%s becomes the volume %s, which gets its files and your edits, and keeps the service on one agent", origin, m.Source)
 	}
 	s.task.Mounts = append(s.task.Mounts, m)
 }
@@ -308,6 +310,8 @@ func (s *service) mountNamed(m spec.Mount, v types.ServiceVolumeConfig) {
 	case slices.Contains(mountOptions, "bind") && path.IsAbs(opts["device"]):
 		s.translator.adapt(key+".driver_opts", "services mount the agent's path %s directly", opts["device"])
 		s.mountHost(m, path.Join(opts["device"], use.Subpath))
+	case opts["type"] == "tmpfs" && s.othersMount(v.Source):
+		s.translator.refuse(key+".driver_opts", "tasks can't share a tmpfs; remove driver_opts to share an ordinary volume")
 	case opts["type"] == "tmpfs":
 		s.translator.adapt(key+".driver_opts", "each task gets a tmpfs of its own")
 		s.option("volumes", "tmpfs", strings.TrimSuffix(m.Target+":"+opts["o"], ":"))
@@ -317,6 +321,17 @@ func (s *service) mountNamed(m spec.Mount, v types.ServiceVolumeConfig) {
 		s.translator.refuse(key+".driver_opts", "agents mount only NFS for tasks; mount it on the agents, list it in their --shared_paths, "+
 			"and use its path there")
 	}
+}
+
+// othersMount reports whether another active service lists a top-level volume.
+func (s *service) othersMount(volume string) bool {
+	isIt := func(v types.ServiceVolumeConfig) bool { return v.Type == types.VolumeTypeVolume && v.Source == volume }
+	for _, other := range s.active {
+		if other != s && slices.ContainsFunc(other.in.Volumes, isIt) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *service) mountTmpfs(m spec.Mount, t *types.ServiceVolumeTmpfs) {

@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"math"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,6 +43,9 @@ func number[T ~int64](n T) string {
 	return strconv.FormatInt(int64(n), 10)
 }
 
+// localLogDrivers are Docker's logging drivers that send nothing to another machine.
+var localLogDrivers = []string{"", "none", "json-file", "local", "journald"}
+
 // options translates the keys that are options of docker run.
 func (s *service) options() {
 	in := &s.in
@@ -59,6 +63,7 @@ func (s *service) options() {
 	s.option("dns_opt", "dns-option", in.DNSOpts...)
 	s.option("dns_search", "dns-search", in.DNSSearch...)
 	s.hostname()
+	s.checkNeverPulled()
 	if in.Init != nil {
 		s.option("init", "init", strconv.FormatBool(*in.Init))
 	}
@@ -88,13 +93,29 @@ func (s *service) options() {
 	if in.Runtime != "nvidia" { // see size
 		s.option("runtime", "runtime", in.Runtime)
 	}
-	if len(in.DNS) > 0 && len(s.active) > 1 && in.NetworkMode != "host" {
-		s.adapt("dns", "not used, because it would hide the names of the other services; the agent's name servers answer the rest")
-	} else {
-		s.option("dns", "dns", in.DNS...)
+	s.dns()
+	if l := in.Logging; l != nil && !slices.Contains(localLogDrivers, l.Driver) {
+		s.ask("logging", "no output would reach the driver %.40s; remove it, and let the agents ship logs: see docs/operation/logs.md", l.Driver)
 	}
 	s.blkio()
 	s.privileges()
+}
+
+// dns translates that key. Public name servers give the same answers as the agent's, but a private one has names of its own.
+func (s *service) dns() {
+	isPrivate := func(server string) bool {
+		a, err := netip.ParseAddr(server)
+		return err == nil && a.IsPrivate()
+	}
+	const unused = "not used, because it would hide the names of the other services; "
+	switch {
+	case len(s.in.DNS) == 0 || len(s.active) == 1 || s.in.NetworkMode == "host":
+		s.option("dns", "dns", s.in.DNS...)
+	case slices.ContainsFunc(s.in.DNS, isPrivate):
+		s.ask("dns", unused+"remove it, and add the private names to extra_hosts or to the agents' name servers")
+	default:
+		s.adapt("dns", unused+"the agent's name servers answer the rest")
+	}
 }
 
 // privileges translates the keys that give a task power over its machine.
@@ -181,15 +202,19 @@ func (s *service) size() {
 	s.requestDevices("gpus", in.Gpus)
 	s.requestDevices("deploy.resources.reservations.devices", reservations.Devices)
 	if in.Runtime == "nvidia" {
-		s.adapt("runtime", "the task gets a GPU from its agent, with the usual runtime")
-		if size.Scalars[gpus] == 0 {
-			s.addScalar(gpus, 1)
+		if size.Scalars[gpus] > 0 {
+			s.adapt("runtime", "the task gets its GPUs from its agent, with the usual runtime")
+		} else if len(in.Gpus)+len(reservations.Devices) == 0 {
+			s.refuse("runtime", "%s; add the number, as in `gpus: [{count: 1}]`", onlyCountedGPUs)
 		}
 	}
 }
 
 // gpus is the name of the resource for GPUs of any vendor.
 const gpus = "gpus"
+
+// onlyCountedGPUs is the reason to refuse a request for all GPUs. Tasks don't share GPUs, and agents have different numbers of them.
+const onlyCountedGPUs = "a task reserves a number of GPUs, and can't ask for all"
 
 func (s *service) requestDevices(key string, requests []types.DeviceRequest) {
 	for _, r := range requests {
@@ -200,21 +225,28 @@ func (s *service) requestDevices(key string, requests []types.DeviceRequest) {
 			}
 		case key != "gpus" && r.Driver != "nvidia" && !slices.Contains(r.Capabilities, "gpu"):
 			s.refuse(key, "only GPUs are known by their capabilities; use `driver: cdi` with device_ids")
-		case len(r.IDs) > 0:
+		case len(r.IDs) > 0 && !slices.Contains(r.IDs, "all"):
 			s.addScalar(gpus, int64(len(r.IDs)))
 			s.adapt(key, "the task gets %d of the agent's GPUs; the agent chooses which", len(r.IDs))
 		case r.Count > 0:
 			s.addScalar(gpus, int64(r.Count))
 		default:
-			s.addScalar(gpus, 1)
-			s.warn(key, "the task gets one GPU, not all; set count for more")
+			example := "count: 1"
+			if key == "gpus" {
+				example = "gpus: [{count: 1}]"
+			}
+			s.refuse(key, "%s; write the number, as in `%s`", onlyCountedGPUs, example)
 		}
 	}
 }
 
 // addCDIDevice asks for one device of the kind that a name such as "vendor.com/class=0" has.
 func (s *service) addCDIDevice(key, name string) {
-	kind, _, _ := strings.Cut(name, "=")
+	kind, device, _ := strings.Cut(name, "=")
+	if device == "all" {
+		s.refuse(key, "%s: a task reserves a number of devices, and can't ask for all; list each, as in %s=0", name, kind)
+		return
+	}
 	if strings.HasSuffix(kind, "/gpu") {
 		kind = gpus
 	}

@@ -51,7 +51,7 @@ services:
     cap_drop: [ALL]
     cap_add: [CHOWN, DAC_OVERRIDE, NET_ADMIN]
     security_opt: ["no-new-privileges:true"]
-    dns: [192.168.77.253]
+    dns: [192.0.2.53]
     environment:
       PARTS: powers
       PATHS: >-
