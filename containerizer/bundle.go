@@ -61,10 +61,10 @@ func (b bundleStore) seedAll(ctx context.Context, s *Spec, acct account) error {
 	return nil
 }
 
-// SeedKeeper remembers which bundle has filled a volume, and can replace its files. Calls for one volume never overlap.
+// SeedKeeper remembers which bundle has filled a volume, and can bring it the edits of another one. Calls for one volume never overlap.
 type SeedKeeper interface {
-	// Refill is called first, before the container has mounted the volume. It may replace the directory m.Source.
-	Refill(ctx context.Context, m Mount, unpack Unpack) error
+	// Refill is called first, before the container has mounted the volume. isNew is set if Filling will follow.
+	Refill(ctx context.Context, m Mount, isNew bool, unpack Unpack) error
 	// Filling is called before the files in a directory fill the empty volume.
 	Filling(ctx context.Context, m Mount, files string) error
 }
@@ -82,20 +82,19 @@ func (b bundleStore) seedOne(ctx context.Context, s *Spec, m Mount, acct account
 		return err
 	}
 	defer release()
-	if err := resumeFill(m.Source); err != nil { // Its files may be of another bundle, so the keeper must see them.
-		return err
-	}
-	if s.SeedKeeper != nil {
-		if err := s.SeedKeeper.Refill(ctx, m, unpack); err != nil {
-			return err
-		}
-	}
 	volume, err := os.OpenRoot(m.Source)
 	if err != nil {
 		return err
 	}
 	defer volume.Close()
-	if wanted, err := seed.Wanted(volume, acct.UID, acct.GID); err != nil || !wanted {
+	if err := seed.Resume(volume); err != nil { // Its files may be of another bundle, so the keeper must see them.
+		return err
+	}
+	isNew, err := seed.Wanted(volume, acct.UID, acct.GID)
+	if err == nil && s.SeedKeeper != nil {
+		err = s.SeedKeeper.Refill(ctx, m, isNew, unpack)
+	}
+	if err != nil || !isNew {
 		return err
 	}
 	return unpack(ctx, m.Seed, func(files string) error {
@@ -106,15 +105,6 @@ func (b bundleStore) seedOne(ctx context.Context, s *Spec, m Mount, acct account
 		}
 		return seed.Fill(ctx, volume, files)
 	})
-}
-
-func resumeFill(dir string) error {
-	volume, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer volume.Close()
-	return seed.Resume(volume)
 }
 
 // unpack is like Unpack. The files belong to the container's user.

@@ -13,8 +13,8 @@ import (
 // refiller is a SeedKeeper whose Refill is a function.
 type refiller func() error
 
-func (f refiller) Refill(context.Context, Mount, Unpack) error { return f() }
-func (refiller) Filling(context.Context, Mount, string) error  { return nil }
+func (f refiller) Refill(context.Context, Mount, bool, Unpack) error { return f() }
+func (refiller) Filling(context.Context, Mount, string) error        { return nil }
 
 // TestInterruptedFillEndsFirst has the volume that a crash in the last step of its first fill leaves. The next launch may have another
 // bundle, so its SeedKeeper must find exactly the files of the first one.

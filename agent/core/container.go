@@ -182,6 +182,9 @@ func (e *taskEntry) launchFailed(c *Core, ev LaunchFailed) {
 	if isPullOnly(e.info) {
 		e.container.image.digest = ev.ImageDigest
 	}
+	if stale, ok := errors.AsType[*labels.StaleError](ev.Err); ok {
+		e.container.image.stale = stale.Label
+	}
 	c.stepTask(e, task.LaunchFailed{
 		Why: ev.why(), Code: reasons.Of(ev.Err), ExitCode: ev.ExitCode, Forbidden: errors.Is(ev.Err, errs.Forbidden), Late: ev.Late,
 	})

@@ -69,8 +69,9 @@ func (p *Plan) applySeeds() error {
 	return nil
 }
 
-// orderRefill sets p.Refill.
+// orderRefill sets p.Refill and p.RefillRequired.
 func (p *Plan) orderRefill(l *v1.Labels) (err error) {
+	p.RefillRequired = labels.Value(l, labels.RefillRequired) == "true"
 	if p.Refill, err = labels.RefillOf(l); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"errors"
 
 	"mezzo/agent/core"
 	"mezzo/agent/volume"
@@ -71,7 +72,7 @@ func (h volumeHook) prepare(l *launch) error {
 	return h.keepSeeds(l, attached)
 }
 
-// keepSeeds lets the store record which bundles fill the launch's volumes, and replace their files.
+// keepSeeds lets the store record which bundles fill the launch's volumes, and merge their edits.
 func (h volumeHook) keepSeeds(l *launch, attached *volume.Attachment) error {
 	mounters := func(ctx context.Context, name string) ([]volume.Mounter, error) {
 		return h.mounters(ctx, workdir.Owner{Role: l.Plan.Role, Principal: l.Plan.Principal}, name)
@@ -81,7 +82,12 @@ func (h volumeHook) keepSeeds(l *launch, attached *volume.Attachment) error {
 		return err
 	}
 	l.Plan.Spec.SeedKeeper = seeds
-	l.atEnd(func() { l.launched.Stale = seeds.Stale() })
+	l.atEnd(func() {
+		l.launched.Stale = seeds.Stale()
+		if _, isStale := errors.AsType[*labels.StaleError](l.err); isStale {
+			l.ownFault = true
+		}
+	})
 	return nil
 }
 

@@ -570,7 +570,7 @@ func TestRefill(t *testing.T) {
 		first, h, mount := withBundle("first", "old")
 		must(t, h.prepare(first))
 		must(t, first.Plan.Spec.CreateVolume(mount.Source, func(dir string) error { return os.Mkdir(dir, 0o755) }))
-		must(t, first.Plan.Spec.SeedKeeper.Refill(t.Context(), mount, nil))
+		must(t, first.Plan.Spec.SeedKeeper.Refill(t.Context(), mount, true, nil))
 		must(t, first.Plan.Spec.SeedKeeper.Filling(t.Context(), mount, mount.Source))
 		first.finish(nil)
 
@@ -588,7 +588,12 @@ func TestRefill(t *testing.T) {
 			return []volume.Mounter{{Container: "first"}}, nil
 		}
 		must(t, h.prepare(second))
-		must(t, second.Plan.Spec.SeedKeeper.Refill(t.Context(), mount, nil))
+		unpack := func(_ context.Context, _ string, use func(files string) error) error {
+			files := t.TempDir()
+			must(t, os.Mkdir(files+"/new", 0o755))
+			return use(files)
+		}
+		must(t, second.Plan.Spec.SeedKeeper.Refill(t.Context(), mount, false, unpack))
 		second.finish(nil)
 		equal(t, "the report", second.launched.Stale, labels.EncodeStale([]labels.StaleMount{{Target: "/conf", Reason: reasons.VolumeInUse}}))
 	})

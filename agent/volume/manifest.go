@@ -19,11 +19,20 @@ import (
 // keyOf, without the top.
 type manifest map[string]entry
 
-// entry describes a file, a directory or a symlink.
+// entry describes a file, a directory or a symlink. The zero entry stands for a path that does not exist.
 type entry struct {
 	Mode uint32 `json:"mode"`           // as in stat(2)
 	Size int64  `json:"size,omitempty"` // 0 for a directory
 	Sum  string `json:"sum,omitempty"`  // of a file's content, or of a symlink's target
+}
+
+func (e entry) exists() bool { return e.Mode != 0 }
+func (e entry) kind() uint32 { return e.Mode & unix.S_IFMT }
+func (e entry) isDir() bool  { return e.kind() == unix.S_IFDIR }
+
+// equals reports whether two entries have the same type and content. Their permissions may differ.
+func (e entry) equals(other entry) bool {
+	return e.kind() == other.kind() && e.Size == other.Size && e.Sum == other.Sum
 }
 
 // keyOf returns a short key for a path. The path itself may be invalid UTF-8, which JSON would change.
@@ -56,72 +65,23 @@ func sumOf(e *tenantfs.Entry) (string, error) {
 	return fmt.Sprintf("%x", h.Sum(nil)), err
 }
 
-// manifestOf describes the unpacked bundle in dir.
-func manifestOf(ctx context.Context, dir string) (manifest, error) {
-	m := manifest{}
-	return m, tenantfs.Walk(ctx, dir, func(e *tenantfs.Entry) error {
+// manifestOf describes the unpacked bundle in dir. paths has the path of each key.
+func manifestOf(ctx context.Context, dir string) (m manifest, paths map[string]string, err error) {
+	m, paths = manifest{}, map[string]string{}
+	return m, paths, tenantfs.Walk(ctx, dir, func(e *tenantfs.Entry) error {
 		path, err := e.Path()
 		if err != nil || e.IsTop() {
 			return err
 		}
-		described := entryOf(e)
+		key, described := keyOf(path), entryOf(e)
 		described.Sum, err = sumOf(e)
-		m[keyOf(path)] = described
+		m[key], paths[key] = described, path
 		return err
 	})
 }
 
-// extra is an entry of a volume that its bundle lacks, and that has no data: a directory, or the mount point of a file. The agent and
-// the runtime create those for subpaths and nested mounts.
-type extra struct {
-	path string
-	mode uint32
-}
-
-// maxExtras limits the extras of an unchanged volume.
-const maxExtras = 1000
-
-var errDiffers = errors.New("the volume differs from its manifest")
-
-// matches reports whether the tree at dir has exactly the files of m, apart from extras. mountPoints has the keys of the empty files
-// that are extras. matches stops at the first difference, and so never reads more than the bundle has. What it can't read differs.
-func (m manifest) matches(ctx context.Context, dir string, mountPoints []string) (extras []extra, same bool) {
-	found := 0
-	err := tenantfs.Walk(ctx, dir, func(e *tenantfs.Entry) error {
-		path, err := e.Path()
-		if err != nil || hasAttributes(e) {
-			return errDiffers
-		}
-		if e.IsTop() {
-			return nil
-		}
-		key, got := keyOf(path), entryOf(e)
-		want, known := m[key]
-		if !known {
-			isMountPoint := e.IsRegular() && got.Size == 0 && slices.Contains(mountPoints, key)
-			if !e.IsDir() && !isMountPoint || len(extras) == maxExtras {
-				return errDiffers
-			}
-			extras = append(extras, extra{path, got.Mode}) // the walk finds any file below it
-			return nil
-		}
-		if got.Mode != want.Mode || got.Size != want.Size {
-			return errDiffers
-		}
-		if sum, err := sumOf(e); err != nil || sum != want.Sum {
-			return errDiffers
-		}
-		found++
-		return nil
-	})
-	return extras, err == nil && found == len(m)
-}
-
-// hasAttributes reports whether an entry may have extended attributes that a task has set. A bundle has none.
+// hasAttributes reports whether a regular file may have extended attributes that a task has set. A bundle has none.
 func hasAttributes(e *tenantfs.Entry) bool {
-	if !e.IsDir() && !e.IsRegular() {
-		return false
-	}
 	f, err := e.Open()
 	if err != nil {
 		return true

@@ -5,55 +5,52 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/containerizer"
-	"mezzo/internal/atomicfile"
 	"mezzo/internal/lanes"
 	"mezzo/internal/pause"
+	"mezzo/internal/sorted"
 	"mezzo/internal/tenantfs"
 )
 
 // A bundle fills a new named volume, and seedFile remembers its files. A launch with another bundle and the label labels.Refill
-// replaces them, if the volume still has exactly those files and no other container has it:
+// merges the edits into the volume (see merge.go), if they have no conflict and no other container has the volume:
 //
 //  1. Stage the new files beside the data.
-//  2. Mark the record as unconfirmed, exchange the two directories, and write the new record.
+//  2. Add their manifest to the record, as pending.
+//  3. Move the edited files into the volume, and write the new record.
 //
-// After a crash the volume has all old or all new files, and the next launch finds out which by their content. A move and a restore
-// bring no record. The launch then compares the volume with the bundles that it names.
+// After a crash each file is old or new, and the next launch finds out which by its content. A move and a restore bring no record.
+// The launch then compares the volume with the bundles that its label names.
 
 // seedFile is in the directory of a copy, and has a seedRecord.
 const seedFile = "seed.json"
 
-// seedRecord describes the bundle that has filled a volume.
+// seedRecord describes the files that bundles have brought to a volume.
 type seedRecord struct {
-	Bundle string   `json:"bundle"` // its reference; empty if there is no record
-	Files  manifest `json:"files"`
-	// Confirmed is set if the volume has had those files. Otherwise the record only saves the next launch a download.
+	// Bundle is the reference of the bundle that Files describes. It is empty if the files may come from several bundles.
+	Bundle string   `json:"bundle"`
+	Files  manifest `json:"files"` // the base of the next merge
+	// Confirmed is set if the volume has had those files. A record without it counts as missing.
 	Confirmed bool `json:"confirmed,omitempty"`
-	// MountPoints has the keys of the paths in the volume at which containers have had other mounts.
-	MountPoints []string `json:"mount_points,omitempty"`
+	// Pending describes the bundle of a merge that has begun. Bundle is empty then.
+	Pending manifest `json:"pending,omitzero"`
+	// Disputed has the keys of the files whose edits have had a conflict, and have not arrived since.
+	Disputed []string `json:"disputed,omitempty"`
 }
 
-const (
-	maxMountPoints = 256
-	// removalPatience is how long a refill waits for the removal of a container that has ended.
-	removalPatience = 30 * time.Second
-)
+// removalPatience is how long a refill waits for the removal of a container that has ended.
+const removalPatience = 30 * time.Second
 
 // refills keeps a refill apart from the other launches with its volume.
 type refills struct {
@@ -80,7 +77,7 @@ type Mounters func(ctx context.Context, name string) ([]Mounter, error)
 type Seeds struct {
 	attached *Attachment
 	mounters Mounters
-	stale    map[string]reasons.Code // by Named.Dir, for the volumes that Refill has seen
+	stale    map[string]labels.StaleMount // by Named.Dir, for the volumes that Refill has seen; without Target
 }
 
 // Seeds returns the keeper of the launch's bundles. It calls announce, after which mounters must return this launch too, and then waits
@@ -105,7 +102,7 @@ func (a *Attachment) Seeds(ctx context.Context, mounters Mounters, announce func
 		}
 		leave()
 	}
-	return &Seeds{attached: a, mounters: mounters, stale: map[string]reasons.Code{}}, nil
+	return &Seeds{attached: a, mounters: mounters, stale: map[string]labels.StaleMount{}}, nil
 }
 
 // Stale returns the value of the label labels.Stale, or "" if the launch has not ordered a refill.
@@ -116,8 +113,9 @@ func (s *Seeds) Stale() string {
 	}
 	var all []labels.StaleMount
 	for _, m := range p.Spec.Mounts {
-		if reason := s.stale[filepath.Dir(m.Source)]; reason != "" && m.Seed != "" {
-			all = append(all, labels.StaleMount{Target: m.Target, Reason: reason})
+		if stale := s.stale[filepath.Dir(m.Source)]; stale.Reason != "" && m.Seed != "" {
+			stale.Target = m.Target
+			all = append(all, stale)
 		}
 	}
 	return labels.EncodeStale(all)
@@ -129,16 +127,17 @@ func (s *Seeds) Filling(ctx context.Context, m containerizer.Mount, files string
 	if _, isNamed := s.stale[dir]; !isNamed {
 		return nil
 	}
-	s.stale[dir] = ""
-	described, err := manifestOf(ctx, files)
+	described, _, err := manifestOf(ctx, files)
 	if err != nil {
 		return err
 	}
-	return write(filepath.Join(dir, seedFile), seedRecord{m.Seed, described, true, s.mountPoints(m.Source, nil)})
+	return write(filepath.Join(dir, seedFile), seedRecord{Bundle: m.Seed, Files: described, Confirmed: true})
 }
 
 // Refill implements containerizer.SeedKeeper.
-func (s *Seeds) Refill(ctx context.Context, m containerizer.Mount, unpack containerizer.Unpack) error {
+//
+// Errors: *labels.StaleError if the launch requires the files, and they can't arrive.
+func (s *Seeds) Refill(ctx context.Context, m containerizer.Mount, isNew bool, unpack containerizer.Unpack) error {
 	a, dir := s.attached, filepath.Dir(m.Source)
 	key := dueRefill{a.req.Container, dir}
 	if _, due := a.store.refills.due.Load(key); !due { // it is a persistent volume, or a further mount of this one
@@ -149,42 +148,20 @@ func (s *Seeds) Refill(ctx context.Context, m containerizer.Mount, unpack contai
 		return err
 	}
 	defer leave()
-	r := refill{Seeds: s, dir: dir, bundle: m.Seed, unpack: unpack}
-	if read(filepath.Join(dir, seedFile), &r.record) != nil {
-		r.record = seedRecord{} // the content decides then
-	}
-	known := len(r.record.MountPoints)
-	r.record.MountPoints = s.mountPoints(m.Source, r.record.MountPoints)
-	if r.record.Bundle != "" && len(r.record.MountPoints) > known {
-		r.saveIfPossible()
-	}
-	var reason reasons.Code
-	if a.req.Plan.Refill != nil {
-		reason, err = r.run(ctx)
+	var stale labels.StaleMount
+	if a.req.Plan.Refill != nil && !isNew {
+		r := refill{Seeds: s, dir: dir, bundle: m.Seed, unpack: unpack}
+		stale, err = r.run(ctx)
 	}
 	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return err
 	}
-	s.stale[dir] = reason
+	s.stale[dir] = stale
+	if stale.Reason != "" && a.req.Plan.RefillRequired {
+		return &labels.StaleError{Label: s.Stale()}
+	}
 	a.store.refills.due.Delete(key)
 	return nil
-}
-
-// mountPoints adds to known the keys of the paths in a volume at which the container has other mounts.
-func (s *Seeds) mountPoints(source string, known []string) []string {
-	mounts := s.attached.req.Plan.Spec.Mounts
-	for _, outer := range mounts {
-		for _, inner := range mounts {
-			rest, below := strings.CutPrefix(inner.Target, outer.Target+"/")
-			if !below || outer.Source != source {
-				continue
-			}
-			if key := keyOf(filepath.Join(outer.Subpath, rest)); len(known) < maxMountPoints && !slices.Contains(known, key) {
-				known = append(known, key)
-			}
-		}
-	}
-	return known
 }
 
 // refill brings a bundle to one volume. Its caller holds the volume's lane.
@@ -198,77 +175,75 @@ type refill struct {
 
 func (r *refill) save() error { return write(filepath.Join(r.dir, seedFile), r.record) }
 
-// saveIfPossible saves what a later launch can do without, or find out again. The task may be needed on a full disk.
-func (r *refill) saveIfPossible() { _ = r.save() }
-
-// run returns why the volume does not get the files of the bundle, or "".
-func (r *refill) run(ctx context.Context) (reasons.Code, error) {
-	if !r.record.Confirmed {
-		if isEmpty(dataOf(r.dir)) {
-			return reasons.VolumeDiffers, nil // until the containerizer calls Filling
-		}
-		r.identify(ctx)
-		if !r.record.Confirmed {
-			return reasons.VolumeDiffers, nil
-		}
+// run merges the bundle into the volume. The result has a Reason if the edits have not arrived.
+func (r *refill) run(ctx context.Context) (stale labels.StaleMount, err error) {
+	if read(filepath.Join(r.dir, seedFile), &r.record) != nil || !r.record.Confirmed {
+		r.record = seedRecord{}
 	}
-	if r.record.Bundle == r.bundle {
-		return "", nil
+	// Without a record, only a rollout changes files. Another launch may follow a restore, whose files must stay.
+	if r.record.Bundle == r.bundle || !r.record.Confirmed && len(r.attached.req.Plan.Refill) == 0 {
+		return stale, nil
+	}
+	candidates, err := r.candidates(ctx)
+	if err != nil {
+		return stale, err
 	}
 	inUse, err := r.inUse(ctx) // first, so that no task can write after the comparison
 	if err != nil {
-		return "", err
+		return stale, err
 	}
-	extras, same := r.record.Files.matches(ctx, dataOf(r.dir), r.record.MountPoints)
-	switch {
-	case !same:
-		return reasons.VolumeWritten, nil
-	case inUse:
-		return reasons.VolumeInUse, nil
-	}
-	return "", r.unpack(ctx, r.bundle, func(files string) error { return r.replace(ctx, files, extras) })
-}
-
-func isEmpty(dir string) bool {
-	f, err := os.Open(dir)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	_, err = f.Readdirnames(1)
-	return errors.Is(err, io.EOF)
-}
-
-// identify confirms the record if the volume has the files of a bundle that the launch or the record names. It skips a bundle that
-// the masters no longer have.
-func (r *refill) identify(ctx context.Context) {
-	cached := r.record
-	candidates := slices.Concat([]string{cached.Bundle, r.bundle}, r.attached.req.Plan.Refill)
-	for i, bundle := range candidates {
-		if bundle == "" || slices.Index(candidates, bundle) < i {
-			continue
+	err = r.unpack(ctx, r.bundle, func(files string) error {
+		next, paths, err := manifestOf(ctx, files)
+		if err != nil {
+			return err
 		}
-		files := cached.Files
-		if bundle != cached.Bundle {
-			err := r.unpack(ctx, bundle, func(dir string) (err error) {
-				files, err = manifestOf(ctx, dir)
+		s, err := surveyOf(ctx, dataOf(r.dir), append(candidates, next)...)
+		if err != nil {
+			return err
+		}
+		r.record.Files, r.record.Pending, r.record.Confirmed = s.baseAmong(candidates), nil, true
+		switch m := s.planMerge(r.record.Files, next, paths, r.record.Disputed); {
+		case len(m.conflicts) > 0:
+			stale = labels.StaleMount{Reason: reasons.VolumeWritten, Files: sorted.Keys(m.conflicts), Conflicts: len(m.conflicts)}
+			r.record.Disputed = slices.Compact(slices.Sorted(slices.Values(append(r.record.Disputed, m.disputed...))))
+			_ = r.save() // The task may be needed on a full disk, and the next launch finds the conflicts again.
+		case inUse && !m.isEmpty():
+			stale.Reason = reasons.VolumeInUse
+		default:
+			return r.commit(ctx, m, files, next)
+		}
+		return nil
+	})
+	return stale, err
+}
+
+// candidates returns the manifests from which the volume's files may come, the most likely first. There is at least one.
+func (r *refill) candidates(ctx context.Context) (all []manifest, err error) {
+	switch {
+	case r.record.Pending != nil:
+		return []manifest{r.record.Files, r.record.Pending}, nil
+	case r.record.Confirmed:
+		return []manifest{r.record.Files}, nil
+	}
+	for _, bundle := range r.attached.req.Plan.Refill {
+		var m manifest
+		if !strings.HasSuffix(bundle, labels.NoBundle) {
+			err = r.unpack(ctx, bundle, func(dir string) (err error) {
+				m, _, err = manifestOf(ctx, dir)
 				return err
 			})
-			if err != nil {
+			if errors.Is(err, errs.Unavailable) {
+				return nil, err
+			} else if err != nil { // the masters no longer have it
 				continue
 			}
 		}
-		_, same := files.matches(ctx, dataOf(r.dir), cached.MountPoints)
-		if same || bundle == r.bundle {
-			r.record = seedRecord{bundle, files, same, cached.MountPoints}
-		}
-		if same {
-			break
-		}
+		all = append(all, m)
 	}
-	if r.record.Confirmed || r.record.Bundle != cached.Bundle {
-		r.saveIfPossible()
+	if len(all) == 0 {
+		return []manifest{nil}, nil
 	}
+	return all, nil
 }
 
 // inUse reports whether another container has the volume, or may mount it without passing its lane.
@@ -289,104 +264,28 @@ func (r *refill) inUse(ctx context.Context) (bool, error) {
 	}
 }
 
-// replace exchanges the volume's files for those in a directory, and for its extras.
-func (r *refill) replace(ctx context.Context, files string, extras []extra) error {
-	described, err := manifestOf(ctx, files)
-	if err != nil {
-		return err
-	}
-	staged, data := filepath.Join(r.dir, stagingPrefix+rand.Text()), dataOf(r.dir)
-	defer tenantfs.RemoveAll(staged) // otherwise listTrash finds it
-	if err := stage(staged, func(dir string) error { return copyInstead(ctx, files, dir, data, extras) }); err != nil {
-		return err
-	}
-	r.record.Confirmed = false
-	if err := r.save(); err != nil {
-		return err
-	}
-	if err := unix.Renameat2(unix.AT_FDCWD, staged, unix.AT_FDCWD, data, unix.RENAME_EXCHANGE); err != nil {
-		return os.NewSyscallError("exchange the files", err)
-	}
-	if err := atomicfile.SyncDir(r.dir); err != nil {
-		return err
-	}
-	r.record = seedRecord{r.bundle, described, true, r.record.MountPoints}
-	return r.save()
-}
-
-// copyInstead copies the directory from to the new directory to, which will take the place of old. Each entry gets the owner that its
-// path has in old, or else that of the top, so that the users who could write to the volume still can.
-func copyInstead(ctx context.Context, from, to, old string, extras []extra) error {
-	parent, err := os.OpenRoot(filepath.Dir(to))
-	if err != nil {
-		return err
-	}
-	defer parent.Close()
-	if err := tenantfs.Copy(ctx, from, parent, filepath.Base(to)); err != nil {
-		return err
-	}
-	if err := addExtras(to, extras); err != nil {
-		return err
-	}
-	former, err := os.OpenRoot(old)
-	if err != nil {
-		return err
-	}
-	defer former.Close()
-	top, err := former.Lstat(".")
-	if err != nil {
-		return err
-	}
-	err = tenantfs.Walk(ctx, to, func(e *tenantfs.Entry) error {
-		path, err := e.Path()
-		model := top
-		if same, missing := former.Lstat(path); missing == nil {
-			model = same
+// commit performs a merge with the bundle that is unpacked at files, and that next describes.
+func (r *refill) commit(ctx context.Context, m *merge, files string, next manifest) error {
+	if !m.isEmpty() {
+		root, err := os.OpenRoot(r.dir)
+		if err != nil {
+			return err
 		}
-		owner := model.Sys().(*syscall.Stat_t)
-		return errors.Join(err, e.Chown(int(owner.Uid), int(owner.Gid)))
-	})
-	return errors.Join(err, os.Chmod(to, top.Mode()))
-}
-
-// addExtras creates the extras in dir, except where the new files have taken their place.
-func addExtras(dir string, extras []extra) error {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	for _, e := range extras {
-		if !makeParents(root, e.path) {
-			continue
+		defer root.Close()
+		staged := stagingPrefix + rand.Text()
+		defer tenantfs.RemoveAllIn(root, staged) // otherwise listTrash finds it
+		if err := stage(filepath.Join(r.dir, staged), func(string) error { return tenantfs.Copy(ctx, files, root, staged) }); err != nil {
+			return err
 		}
-		if e.mode&unix.S_IFMT == unix.S_IFDIR {
-			err = root.Mkdir(e.path, 0o700)
-		} else if _, err = root.Lstat(e.path); err == nil {
-			continue
-		} else {
-			err = root.WriteFile(e.path, nil, 0o600)
+		r.record.Bundle, r.record.Pending = "", next
+		if err := r.save(); err != nil {
+			return err
 		}
-		if err == nil {
-			err = unix.Chmod(filepath.Join(dir, e.path), e.mode&0o3777) // makeParents has found no symlink on the way
-		}
-		if err != nil && !errors.Is(err, fs.ErrExist) {
+		if err := m.apply(root, staged, filepath.Base(dataOf(r.dir))); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// makeParents creates the missing directories above a path. It reports false if something else is in the place of one.
-func makeParents(root *os.Root, path string) bool {
-	parent := filepath.Dir(path)
-	if parent == "." {
-		return true
-	}
-	if !makeParents(root, parent) {
-		return false
-	}
-	_ = root.Mkdir(parent, 0o755) // it usually exists
-	info, err := root.Lstat(parent)
-	return err == nil && info.IsDir()
+	isSettled := func(key string) bool { return r.record.Files[key] != next[key] || !next[key].exists() }
+	r.record = seedRecord{Bundle: r.bundle, Files: next, Confirmed: true, Disputed: slices.DeleteFunc(r.record.Disputed, isSettled)}
+	return r.save()
 }

@@ -3,41 +3,33 @@ package project
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
-	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
-	"mezzo/internal/sorted"
 )
 
-// warnOfStaleFiles says which edits of local directories a plan has failed to bring. A volume with data stays as it is in each update,
-// so that gets a warning only if the plan has created the service or changed the files.
-func warnOfStaleFiles(w io.Writer, plan *services.Plan, p *services.Project) {
-	if p == nil {
-		return
-	}
-	mounts := map[string][]string{} // by their message, which names the volume
-	for _, s := range p.Services {
-		i := slices.IndexFunc(plan.Changes, func(c services.Change) bool { return c.Service == s.Name })
-		if i < 0 || plan.Changes[i].Action != services.Create && plan.Changes[i].Action != services.Update {
-			continue
+// unsentEdits returns a sentence for each directory that has been deployed with its files so far, and that can no longer be
+// uploaded, for example because it has grown too large. Its volume would keep the old files from this plan on.
+func unsentEdits(plan *services.Plan, file *compose.Result) (all []string) {
+	for _, u := range file.Unseeded {
+		loses := func(c services.Change) bool {
+			s := file.Project.Service(c.Service)
+			return s != nil && slices.ContainsFunc(s.Task.Mounts, func(m spec.Mount) bool {
+				isItsBundle := func(d services.Difference) bool { return d.Field == "mounts."+m.Target+".bundle" }
+				return m.Source == u.Volume && slices.ContainsFunc(c.Differences, isItsBundle)
+			})
 		}
-		c := plan.Changes[i]
-		for _, m := range s.StaleMounts {
-			edited := slices.ContainsFunc(c.Differences, func(d services.Difference) bool { return d.Field == "mounts."+m.Target+".bundle" })
-			if edited || c.Action == services.Create || m.Reason == reasons.VolumeInUse {
-				mounts[m.Message] = append(mounts[m.Message], m.Target+" of "+s.Name)
-			}
+		if slices.ContainsFunc(plan.Changes, loses) {
+			all = append(all, fmt.Sprintf("%s can't be uploaded any more (%s), so your edits would stop arriving in the volume %s",
+				u.Origin, u.Why, u.Volume))
 		}
 	}
-	for _, why := range sorted.Keys(mounts) {
-		fmt.Fprintf(w, "Warning: local edits did not arrive in %s\n", output.OneLine(output.Abridged(mounts[why], 5)+": "+why))
-	}
+	return all
 }
 
 // warnOfEditedVariables says which of the restarted services would get other variables or secret files from `mezzo up`. It prints

@@ -44,7 +44,6 @@ func (w *waitFlags) finish(ctx context.Context, d cmdutil.Deps, op *cmdutil.Oper
 	var err error
 	if !w.detach {
 		err = r.await(ctx, w.timeout)
-		defer warnOfStaleFiles(d.Stderr, plan, r.project)
 		if err == nil && r.project != nil {
 			r.awaitSites(ctx, w.timeout)
 		}
@@ -338,14 +337,15 @@ func (r *rollout) printLastOutput(ctx context.Context, s *services.Service) {
 	if s.Rollout != nil {
 		ended = slices.DeleteFunc(ended, func(t services.Task) bool { return t.Version != s.Rollout.Version })
 	}
+	isUnready := func(t services.Task) bool { return t.State == "TASK_RUNNING" && !t.Ready }
+	if i := slices.IndexFunc(s.Tasks, isUnready); i >= 0 && len(ended) == 0 {
+		ended = s.Tasks[i : i+1] // It keeps running, although its check fails.
+	}
 	if len(ended) == 0 {
 		return
 	}
 	last := slices.MaxFunc(ended, func(a, b services.Task) int { return a.Ended.Compare(b.Ended) })
-	text, err := logs.LastOutput(ctx, r.d, r.op, views.FullID(r.project.FrameworkID, last.ID), 10)
-	if err == nil {
-		r.printOutput(resolve.ReplicaName(s.Name, last), text)
-	}
+	r.printOutput(resolve.ReplicaName(s.Name, last), logs.WhyFailed(ctx, r.d, r.op, views.FullID(r.project.FrameworkID, last.ID)))
 }
 
 // printOutput prints the last lines of a task's output, unless there are none.

@@ -14,7 +14,9 @@ import (
 //
 //	conf=DIGIT[:ro]    a service mounts it, with that bundle
 //	files              shows which bundle it has on agent a, and the stale mounts of all services
-//	alter HOST         a task writes to it
+//	alter HOST         a task changes the file that the bundles edit
+//	why_release_failed shows the causes that webhooks get
+//	revert HOST        the user deletes that file from the volume
 func init() {
 	serviceKeys["conf"] = func(s *spec.Service, value string) {
 		digit, mode, _ := strings.Cut(value, ":")
@@ -23,7 +25,15 @@ func init() {
 		})
 	}
 	addVerbs(map[string]verb{
-		"alter": func(w *world, args []string) { w.machine(args[0]).conf.written = true },
+		"alter":  func(w *world, args []string) { w.machine(args[0]).conf.written = true },
+		"revert": func(w *world, args []string) { w.machine(args[0]).conf.written = false },
+		"why_release_failed": func(w *world, _ []string) {
+			for _, r := range w.core.Releases(w.core.Projects(w.now, "", "")[0].Name) {
+				if r.Failure != nil {
+					w.print("release %d: %s", r.Number, r.Failure.Brief)
+				}
+			}
+		},
 		"files": func(w *world, _ []string) {
 			w.print("conf has %.8s", w.machine("a").conf.bundle)
 			for _, s := range w.core.Projects(w.now, "", "")[0].Services {
@@ -61,7 +71,7 @@ func (w *world) refill(p *process) {
 	switch {
 	case v.bundle == p.conf():
 	case v.written:
-		stale = append(stale, labels.StaleMount{Target: "/conf", Reason: reasons.VolumeWritten})
+		stale = append(stale, labels.StaleMount{Target: "/conf", Reason: reasons.VolumeWritten, Conflicts: 1, Files: []string{"my app.ini"}})
 	case slices.ContainsFunc(w.tasks, func(other *process) bool { return other.conf() != "" && other.state == v1.TaskState_TASK_RUNNING }):
 		stale = append(stale, labels.StaleMount{Target: "/conf", Reason: reasons.VolumeInUse})
 	default:

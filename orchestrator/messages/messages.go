@@ -98,6 +98,9 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 		if l.Refill != nil {
 			text, _ := json.Marshal(l.Refill) // strings can't fail
 			launch.Labels[labels.Refill] = string(text)
+			if l.RefillRequired {
+				launch.Labels[labels.RefillRequired] = "true"
+			}
 		}
 		if l.Lease > 0 {
 			launch.Labels[labels.Lease] = l.Lease.String()

@@ -3,6 +3,7 @@ package labels
 import (
 	"encoding/json"
 	"fmt"
+	"strconv"
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
@@ -10,10 +11,17 @@ import (
 	"mezzo/api/readable"
 )
 
-// Refill is a label of a task. It orders the agent to replace the files of each named volume that an earlier bundle has filled, if
-// they are unchanged. Its value is the JSON of a list of such earlier bundles, which the agent tries for a volume whose bundle it does
-// not know.
+// Refill is a label of a task. It orders the agent to merge the edits of its bundles into the named volumes that an earlier bundle has
+// filled. Its value is the JSON of a list of the bundles that a volume may have, the most likely first. The agent needs the list for a
+// volume whose bundle it does not know, and leaves such a volume alone if the list is empty.
 const Refill = "mezzo.refill"
+
+// NoBundle stands in the list of Refill for a directory without files. It is the digest of no bytes, which no bundle has.
+const NoBundle = "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+
+// RefillRequired is a label of a task with Refill. With the value "true", the launch fails if the edits can't arrive, so that a
+// command such as a migration never runs with old files.
+const RefillRequired = "mezzo.refill_required"
 
 // MaxEarlierBundles limits the list in Refill.
 const MaxEarlierBundles = 8
@@ -28,21 +36,45 @@ func RefillOf(l *v1.Labels) (earlier []string, err error) {
 	return earlier, nil
 }
 
-// Stale is a label of the statuses of a task with Refill, once it has started. Its value is a result of EncodeStale.
+// Stale is a label of the statuses of a task with Refill, once it has started or RefillRequired has failed its launch. Its value is a
+// result of EncodeStale.
 const Stale = "mezzo.stale"
+
+// MaxStaleTargetBytes is the length to which StaleMount.Target is cut.
+const MaxStaleTargetBytes = 120
 
 // StaleMount is a mount whose volume has not got the files of its bundle.
 type StaleMount struct {
 	Target string       `json:"target"` // the mount point, cut if it is long
 	Reason reasons.Code `json:"reason"`
+	// Conflicts counts the edited paths that were also changed in the volume. Files has a few of them, relative to the volume's top.
+	Conflicts int      `json:"conflicts,omitempty"`
+	Files     []string `json:"files,omitempty"`
 }
 
-// EncodeStale returns the JSON of the first few mounts. It is "[]" if there are none.
+// StaleError is the error of a launch that fails because of RefillRequired.
+type StaleError struct {
+	Label string // the value of the label Stale
+}
+
+func (e *StaleError) Error() string {
+	return "the edited files did not arrive, so the command has not run"
+}
+
+// EncodeStale returns the JSON of the first few mounts. It is "[]" if there are none. It keeps only whole, printable paths in Files,
+// because users copy them into commands.
 func EncodeStale(all []StaleMount) string {
 	const most = 5
+	pathBytes := 300 // left for the Files of all mounts
 	few := append([]StaleMount{}, all[:min(len(all), most)]...)
 	for i, m := range few {
-		few[i] = StaleMount{readable.Cut(m.Target, 120), reasons.Code(readable.Cut(string(m.Reason), 40))}
+		few[i].Target, few[i].Reason = readable.Cut(m.Target, MaxStaleTargetBytes), reasons.Code(readable.Cut(string(m.Reason), 40))
+		few[i].Files = nil
+		for _, path := range m.Files {
+			if len(few[i].Files) < most && len(path) <= pathBytes && strconv.CanBackquote(path) {
+				few[i].Files, pathBytes = append(few[i].Files, path), pathBytes-len(path)
+			}
+		}
 	}
 	text, _ := json.Marshal(few) // strings can't fail
 	return string(text)

@@ -33,8 +33,8 @@ const (
 	Retrying Code = "retrying"  // a task has failed, and the next one waits, starts, or has yet to stay up
 	SetAside Code = "set_aside" // a stored record exceeds a bound of this release
 
-	VolumeWritten Code = "volume_written" // edits did not arrive, because a task has changed the volume since a bundle filled it
-	VolumeDiffers Code = "volume_differs" // edits did not arrive, because the volume has the files of no known bundle
+	VolumeWritten Code = "volume_written" // edits did not arrive, because an edited file was also changed in the volume
+	VolumeDiffers Code = "volume_differs" // edits did not arrive, because an agent of 0.4.0 does not know the files of the volume
 	VolumeInUse   Code = "volume_in_use"  // edits did not arrive, because another container had the volume
 
 	ResultsGone Code = "results_gone" // the agent has removed a job's results, or a loss of power may have damaged them

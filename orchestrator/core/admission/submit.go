@@ -7,6 +7,7 @@ package admission
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/claims"
+	"mezzo/orchestrator/core/edits"
 	"mezzo/orchestrator/core/jobs"
 	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/placement"
@@ -124,7 +126,8 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 
 	digests := TakeDigests(p, specs)
 	data := make([][]byte, len(specs))
-	replaced := map[string]bool{}
+	replaced, again := map[string]bool{}, map[string]bool{} // again has the services that need new tasks even with the same spec
+	maps.Copy(again, difference.Rerun)
 	for i := range specs {
 		data[i] = state.Encode(&specs[i])
 		specs[i].Task.Image.Resolved = digests[i]
@@ -133,15 +136,18 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 			differs := s.Current.Hash != specs[i].Hash() || s.Current.Digest != digests[i] || s.Current.Spec.LacksEditsOf(&specs[i])
 			replaced[s.Name] = differs && s.RunningPlaceholder(specs[i].Hash()) == nil && !s.Resizes(&specs[i])
 		}
+		if s.Exists() && edits.StillDue(s, &specs[i]) {
+			again[s.Name] = true
+		}
 	}
-	for service := range difference.Rerun {
+	for service := range again {
 		replaced[service] = true
 	}
 	restarted := followers(specs, replaced)
 	for i := range specs {
 		volume.CheckFailover(p, &specs[i])
 		next := nextVersion{&specs[i], data[i], preemptible[i]}
-		proposeService(p, next, replaced[specs[i].Name], restarted[specs[i].Name], difference.Rerun[specs[i].Name])
+		proposeService(p, next, replaced[specs[i].Name], restarted[specs[i].Name], again[specs[i].Name])
 	}
 	skipMigrations(p, difference.Skip)
 	difference.Finish()
@@ -189,7 +195,8 @@ type nextVersion struct {
 }
 
 // proposeService plans the change of one service. replaced is set if its task differs in more than its size and host names.
-// follows names the service whose update restarts it, if any. rerun is set if it must run its migration again, even with the same spec.
+// follows names the service whose update restarts it, if any. rerun is set if it needs new tasks even with the same spec: to run
+// its migration again, or to get edits that did not arrive.
 func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, follows string, rerun bool) {
 	project, next, data := p.Plan.Project, wanted.spec, wanted.data
 	s := p.Store.Service(project, next.Name)
@@ -231,6 +238,8 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 		change.Notes = updateNotes(s, next, follows)
 		if s.Current.Spec.LacksEditsOf(next) {
 			change.Notes = append(change.Notes, editsNote)
+		} else if edits.StillDue(s, next) {
+			change.Notes = append(change.Notes, "tries again, because its edited files did not arrive")
 		}
 	case !same && s.Current.Hash != next.Hash() && s.Resizes(next):
 		change.Action, change.Notes = api.Update, updateNotes(s, next, "")
@@ -334,7 +343,7 @@ func addRepetition(p *proposal.Proposal, s *state.Service) {
 }
 
 // editsNote says in a plan how the edits of a writable directory arrive.
-const editsNote = "the edits arrive unless a task has changed the volume; its tasks stop together for that"
+const editsNote = "all tasks of the volume stop together to get the edits"
 
 // allAdopt reports whether each live task of s can adopt next, which has the family of the current version.
 func allAdopt(s *state.Service, next *spec.Service) bool {

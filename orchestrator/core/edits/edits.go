@@ -1,6 +1,7 @@
 // Package edits brings the edits of a local directory to the volume that stands for it. A mount's bundle has the directory's files.
-// The agent replaces the volume's files at a launch, if they are unchanged and no other container has them. So this package stops all
-// tasks that an edit replaces before the first new one starts, and records what the agent reports.
+// The agent merges the edits into the volume at a launch, if they have no conflict and no other container has the volume. So this
+// package stops all tasks that an edit replaces before the first new one starts, records what the agent reports, and tells a rollout
+// that it has failed if the edits did not arrive.
 // See docs/design/volumes.md#directories-from-the-project.
 //
 //mezzo:pure package
@@ -8,14 +9,13 @@ package edits
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/reasons"
-	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -35,13 +35,29 @@ func refills(s *state.Service, v *state.Version) bool {
 	return s.OneOff == nil && len(seeded(v)) > 0 && !v.Spec.LacksEditsOf(s.Current.Spec)
 }
 
-// earlier returns the other bundles that the kept versions of a service have for the volume of m, the newest first.
-func earlier(s *state.Service, m spec.Mount) (all []string) {
+// bundleOf returns the bundle that a version has for the volume of m, or labels.NoBundle. It returns "" if v does not mount that volume.
+func bundleOf(v *state.Version, m spec.Mount) string {
+	for _, own := range v.Spec.Task.Mounts {
+		if own.Kind == spec.VolumeMount && own.Source == m.Source {
+			return cmp.Or(own.Bundle, labels.NoBundle)
+		}
+	}
+	return ""
+}
+
+// earlier returns the bundles that the volume of m may have. The first is the one that was deployed last: that of the service's
+// stable version, or else that of another service of the project. Those of the service's other versions follow, the newest first.
+func earlier(s *state.Service, m spec.Mount) []string {
+	deployed := ""
+	for _, name := range append([]string{s.Name}, sorted.Keys(s.Parent.Services)...) {
+		if other := s.Parent.Services[name]; deployed == "" && other != nil && other.Stable() != nil {
+			deployed = bundleOf(other.Stable(), m)
+		}
+	}
+	all := []string{cmp.Or(deployed, labels.NoBundle)}
 	for _, v := range slices.Backward(s.Versions) {
-		for _, old := range seeded(v) {
-			if old.Source == m.Source && old.Bundle != m.Bundle && !slices.Contains(all, old.Bundle) {
-				all = append(all, old.Bundle)
-			}
+		if bundle := bundleOf(v, m); bundle != "" && bundle != m.Bundle {
+			all = append(all, bundle)
 		}
 	}
 	return all
@@ -72,7 +88,7 @@ func Blocks(t *state.Task, v *state.Version) bool {
 	return slices.ContainsFunc(seeded(v), func(m spec.Mount) bool { return blocks(t, spec.ForSlot(m.Source, t.Slot.Number), m.Bundle) })
 }
 
-// blocks reports whether a task has a volume with other files than those of a bundle, which its end would let the agent replace.
+// blocks reports whether a task has a volume with other files than those of a bundle, which its end would let the agent update.
 func blocks(t *state.Task, volume, bundle string) bool {
 	var reason reasons.Code
 	differs := false
@@ -87,7 +103,7 @@ func blocks(t *state.Task, volume, bundle string) bool {
 			}
 		}
 	}
-	return reason == reasons.VolumeInUse || differs && reason != reasons.VolumeWritten
+	return differs || reason == reasons.VolumeInUse || reason == reasons.VolumeWritten
 }
 
 // MakeWay reports whether a slot may launch a task of v now. If that task brings edits, MakeWay stops the other tasks of their volume
@@ -146,57 +162,4 @@ func Note(t *state.Task, status *v1.TaskStatus) {
 			r.Stale = labels.EncodeStale(stale)
 		}
 	})
-}
-
-// Show returns the mounts whose volumes lack the files of the current version, as far as its tasks have reported that.
-func Show(s *state.Service) (all []api.StaleMount) {
-	add := func(t *state.TaskRecord) {
-		if t.Stale == "" {
-			return
-		}
-		v := s.Version(t.VersionNumber)
-		if v == nil || !v.IsCurrent() {
-			return
-		}
-		for _, stale := range labels.DecodeStale(t.Stale) {
-			if !slices.ContainsFunc(all, func(m api.StaleMount) bool { return m.Target == stale.Target }) {
-				all = append(all, api.StaleMount{Target: stale.Target, Reason: stale.Reason, Message: explain(s, v, stale)})
-			}
-		}
-	}
-	for _, sl := range s.Slots {
-		for _, t := range sl.Tasks {
-			add(&t.TaskRecord)
-		}
-		if len(sl.Tasks) == 0 && sl.Last != nil && !sl.Retired {
-			add(sl.Last)
-		}
-	}
-	if r := s.LastRun(); r != nil {
-		for i := range r.Attempts {
-			add(&r.Attempts[i].TaskRecord)
-		}
-	}
-	return all
-}
-
-// explain says why a mount lacks its files, and how to go on.
-func explain(s *state.Service, v *state.Version, stale labels.StaleMount) string {
-	name := ""
-	for _, m := range seeded(v) {
-		if m.Target == stale.Target {
-			name = s.Store.CurrentName(s.Store.Resolve(m.Source))
-		}
-	}
-	name = cmp.Or(name, "NAME")
-	const ways = "Copy the edits in with `mezzo cp`, or mount the directory with :ro; or give up the volume's data with " +
-		"`mezzo down` and `mezzo volumes rm %s`"
-	switch stale.Reason {
-	case reasons.VolumeWritten:
-		return fmt.Sprintf("a task has changed its volume, which is therefore not overwritten. "+ways, name)
-	case reasons.VolumeInUse:
-		return fmt.Sprintf("another task had the volume %s. When no job uses it, run `mezzo up` for all services, and then `mezzo restart`", name)
-	default:
-		return fmt.Sprintf("its volume has other files, which a task may have written. "+ways, name)
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/core/edits"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/rollout"
@@ -110,6 +111,11 @@ func (c *controller) TaskEnded(t *state.Task, end restart.End) {
 		return
 	}
 	r.Exited = state.Latest(r.Exited, cmp.Or(t.Times.Ended, j.Store.Now))
+	if missing := edits.FailureOf(t); missing != "" { // A retry would find the same files, and exit code 0 would come from old ones.
+		r.Failed++
+		endRunAt(j, run, r.Exited, api.GaveUp, missing)
+		return
+	}
 	if end.Ran {
 		j.RestartDeadline()
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/orchestrator/core/edits"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
 )
@@ -20,8 +21,13 @@ const startFailures = 5
 func Judge(s *state.Service, reporter *status.Reporter) {
 	r, n := &s.Rollout, &s.Counts
 	reporter.PauseDeadline(s)
-	switch {
+	switch missing := edits.Failure(s); {
 	case !r.Released(), r.Phase == state.Succeeded, r.Phase == state.RolledBack:
+	case missing != "" && !r.InProgress():
+	case missing != "" && r.Trigger == state.Scale:
+		Fail(s, missing)
+	case missing != "":
+		failUpdate(s, missing)
 	case MustStop(s):
 		failUpdate(s, fmt.Sprintf("%d of %s failed; %s", n.Failed, state.ReplicasText(n.Slots), status.LastFailure(s)))
 	case complete(s):

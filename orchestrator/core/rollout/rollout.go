@@ -12,6 +12,7 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/orchestrator/core/edits"
 	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/state"
 )
@@ -214,7 +215,7 @@ func TaskProven(s *state.Service, t *state.Task) {
 	if !t.Version.IsCurrent() {
 		return
 	}
-	if s.StableNumber == 0 { // From now on, a bad update has something to return to.
+	if s.StableNumber == 0 && edits.Failure(s) == "" { // From now on, a bad update has something to return to.
 		markStable(s)
 	}
 	if s.Rollout.InProgress() && t.Slot.FailedIn != s.Rollout.ID {

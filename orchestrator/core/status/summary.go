@@ -11,6 +11,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/core/edits"
 	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/state"
 )
@@ -67,9 +68,14 @@ func isChanging(sl *state.Slot) bool {
 	return sl.Wants() || sl.Staying() != nil && sl.Staying().Version.IsCurrent()
 }
 
+// failedWithOldFiles reports whether the replicas of a failed rollout run without its edited files.
+func failedWithOldFiles(s *state.Service) bool {
+	return s.Rollout.Outcome() == api.GaveUp && edits.Failure(s) != ""
+}
+
 // summarizeComplete returns the state of a service all of whose replicas are ready. It is healthy only if no fault is known.
 func summarizeComplete(s *state.Service) api.State {
-	if s.Rollout.IsPaused() || s.Current.Trial.Lost || s.IsQuarantined() {
+	if s.Rollout.IsPaused() || s.Current.Trial.Lost || s.IsQuarantined() || failedWithOldFiles(s) {
 		return api.Degraded
 	}
 	word := api.Healthy

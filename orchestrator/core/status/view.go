@@ -65,7 +65,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 		out.Size.CPUs = s.Store.Cluster.LeastCharge(v.Needs(s.Size(v))).Get("cpus").Float()
 	}
 	hasFailed := out.State == api.Failed || out.State == api.IsDown
-	if out.Message == "" && (r.IsPaused() || hasFailed || v.Trial.Lost) {
+	if out.Message == "" && (r.IsPaused() || hasFailed || v.Trial.Lost || failedWithOldFiles(s)) {
 		out.Message = r.Message
 	}
 	if out.Message == "" {

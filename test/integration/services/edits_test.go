@@ -27,6 +27,12 @@ services:
     volumes: ["./conf:/conf:ro"]
     depends_on: [app]
     deploy: {replicas: 2, update_config: {monitor: 200ms}}
+  migrate:
+    <<: *common
+    profiles: [job]
+    command: [touch, /conf/migrated]
+    volumes: ["./conf:/conf"]
+    x-mezzo: {completions: 1}
 `
 
 // TestEditsArrive edits a directory that is mounted without :ro, before and after a task has written to it.
@@ -55,11 +61,26 @@ func TestEditsArrive(t *testing.T) {
 		u.expect("echo three > conf/text; mezzo up", 0, "!did not arrive")
 		u.expect(both, 0, "^three\nthree\n$")
 
+		// An edit arrives beside what a task has written.
 		u.expect("mezzo exec app sh -c 'echo row > /conf/rows'", 0)
-		u.expect("mezzo up", 0, "no changes", "!did not arrive")
-		u.expect("echo four > conf/text; mezzo up", 0, "edits did not arrive in .*/conf of web: a task has changed.*volumes rm shop_dir.conf")
-		u.expect(both+"; mezzo exec app cat /conf/rows", 0, "^three\nthree\nrow\n$")
-		u.expect("mezzo up", 0, "no changes", "!did not arrive")
-		u.expect("mezzo describe shop/web", 0, "did not arrive in /conf")
+		u.expect("echo four > conf/text; mezzo up", 0, "!did not arrive")
+		u.expect(both+"; mezzo exec app cat /conf/rows", 0, "^four\nfour\nrow\n$")
+
+		// An edit of the same file fails the release, and remains a difference until the user takes the next step.
+		u.expect("mezzo exec app sh -c 'echo task > /conf/text'", 0)
+		u.expect("echo five > conf/text; mezzo up", 1, "did not arrive: .* changes to text",
+			"`mezzo run --share-data -v shop_dir.conf:/v busybox rm -r /v/text`")
+		u.expect(both, 0, "^task\ntask\n$")
+		u.expect("mezzo up --dry-run --exit-code", 2)
+		u.expect(". ./.env; mezzo run --share-data -v shop_dir.conf:/v $IMAGE rm -r /v/text", 0)
+		u.expect("mezzo up", 0, "!did not arrive")
+		u.expect(both+"; mezzo exec app cat /conf/rows", 0, "^five\nfive\nrow\n$")
+
+		// A job does not run with old files.
+		u.expect("mezzo exec app sh -c 'echo task > /conf/text'; mezzo stop", 0)
+		u.expect("echo six > conf/text; mezzo up --profile=job migrate", 1, "did not arrive")
+		u.expect(". ./.env; mezzo run -v shop_dir.conf:/v:ro $IMAGE ls /v", 0, "text", "!migrated")
+		u.expect(". ./.env; mezzo run --share-data -v shop_dir.conf:/v $IMAGE rm -r /v/text", 0)
+		u.expect("mezzo up --profile=job migrate", 0)
 	})
 }

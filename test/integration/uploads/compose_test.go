@@ -40,8 +40,9 @@ func compose(ann, _ user) {
 	expectData(ann, "web", "second\nport=1\n")
 	expectData(ann, "db/rows", "seed\nstarted\n")
 
-	// An edit of the seed restarts the tasks that mount it, and never overwrites what a task has changed.
-	ann.Succeeds("echo other >shop/data/db/rows; " + up)
+	// An edit of the seed restarts the tasks that mount it, and arrives beside what a task has changed.
+	ann.Succeeds("echo other >shop/data/db/note; " + up)
+	expectData(ann, "db/note", "other\n")
 	expectData(ann, "db/rows", "seed\nstarted\nstarted\n")
 
 	// An edit of the file rolls only its user. The build is unchanged.
