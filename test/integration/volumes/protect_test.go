@@ -75,7 +75,8 @@ func TestProtection(t *testing.T) {
 
 		s.Logf("a hook that fails stops the snapshot, and a snapshot of a privileged service needs the same permissions")
 		s.up("app", fmt.Sprintf(cacheFile, s.Busybox(), "echo no room >&2; false", ""))
-		s.await("mezzo volumes snapshots", "no room")
+		s.await("mezzo volumes snapshots", "exited with status 1")
+		s.await("mezzo logs app/cache", "no room")
 		cache := s.snapshots("").Name
 		powerful := fmt.Sprintf(cacheFile, s.Busybox(), "date >/data/dump", "cap_add: [NET_ADMIN]")
 		s.Mezzo("up", "--team=shop", "-f", s.Write("app/compose.yaml", powerful))
