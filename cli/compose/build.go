@@ -80,9 +80,8 @@ func (s *service) build() {
 	for _, name := range sorted.Keys(in.Ulimits) {
 		b.Ulimits = append(b.Ulimits, ulimit(name, in.Ulimits[name]))
 	}
-	out := Build{Service: s.out.Name, Image: s.task.Image.Name, Pullable: s.in.Image != "", Build: b}
-	out.PullFirst = out.Pullable && !uploads.IsImage(out.Image) && s.in.PullPolicy != types.PullPolicyBuild &&
-		s.in.PullPolicy != types.PullPolicyNever
+	out := Build{Service: s.out.Name, Image: s.task.Image.Name, Pullable: s.in.Image != "" && !s.neverPulls(s.in.Image), Build: b}
+	out.PullFirst = out.Pullable && !uploads.IsImage(out.Image) && s.in.PullPolicy != types.PullPolicyBuild
 	if out.PullFirst {
 		s.adapt("build", "if agents can't pull the image, your docker, podman or buildah builds it, and it is uploaded to the masters")
 	} else {

@@ -19,7 +19,7 @@ const (
 // serviceRules has the keys of a service or job.
 var serviceRules = []rule{
 	{"image", Honoured, "an image in a registry, or `upload://NAME` after `mezzo image push`"},
-	{"pull_policy", Honoured, "`always`, `daily` and the like ask the registry at `up` and `restart`; `never` needs an image that is built or uploaded"},
+	{"pull_policy", Honoured, "`always`, `daily` and so on ask the registry at `up` and `restart`; `never` needs a built or uploaded image"},
 	{"pull_refresh_after", Adapted, "no effect: with `pull_policy: refresh`, each `up` and `restart` asks the registry"},
 	{"platform", Adapted, "the tasks run only on agents with that platform, and a build is for it; nothing is emulated"},
 	{"build build.context build.dockerfile build.dockerfile_inline build.target build.args build.labels build.network build.pull " +

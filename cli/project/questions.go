@@ -176,6 +176,9 @@ func confirmPlans(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ans
 // questions returns all questions of a plan for the file, apart from those about data. source is the checkout's commit.
 func (u *upper) questions(ctx context.Context, plan *services.Plan, source services.Source) []question {
 	all := slices.Concat(u.overrideQuestion(plan), noteQuestions(u.file, plan.Changes), u.secretQuestions(plan), takeRisks(plan))
+	for _, text := range unsentEdits(plan, u.file) {
+		all = append(all, question{text, "Deploy the file anyway?", yesFlag})
+	}
 	if !u.isStranger { // Another repository can't have the commit, and the user has been asked about that.
 		if problem := origin.Staleness(ctx, u.file.Place.Dir, source, plan.Replaces); problem != "" {
 			all = append(all, question{problem, "Deploy this commit anyway?", staleFlag})

@@ -6,6 +6,7 @@ import (
 
 	"mezzo/api/mezzo/reasons"
 	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/core/edits"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
 )
@@ -127,6 +128,8 @@ func RolloutCause(s *state.Service) string {
 	switch last := lastEnded(s, ofRollout); {
 	case !r.Released():
 		return "a service that it depends on is not ready"
+	case edits.FailedRollout(s):
+		return "its edited files did not arrive"
 	case Defective(s) != nil:
 		return unreadyText(Defective(s))
 	case s.LastRun().GaveUp() && !s.LastRun().Interrupted:
