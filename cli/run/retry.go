@@ -77,7 +77,9 @@ func queueRetryCommand(d cmdutil.Deps) *cobra.Command {
 }
 
 // retry prepares the request for a job, and sends it.
-func (r *retryFlags) retry(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, job *services.OneOff) (_ *services.Retried, err error) {
+func (r *retryFlags) retry(
+	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, job *services.OneOff,
+) (_ *services.Retried, err error) {
 	request := services.OneOffRetry{ID: job.ID, Force: r.force, Key: rand.Text()}
 	if r.upload {
 		request.Path = currentDirectory()

@@ -36,11 +36,11 @@ type Retrier struct {
 	// them. The caller may set it before Continue.
 	HasLeft func(login string) bool
 
-	queue   *Queue
-	request api.OneOffRetry
-	by      state.Author
-	allowed func(state.Granted) error
-	unused  UnusedAttempts
+	queue   *Queue                    // gets the jobs
+	request api.OneOffRetry           // names the first job
+	by      state.Author              // the user who asks
+	allowed func(state.Granted) error // returns why that user may not start a version
+	unused  UnusedAttempts            // Queue.UnusedAttempts at the start
 
 	dependents map[string][]string       // by the ID of a job or an array: those that wait for it, or were dropped
 	todo       []string                  // dependents that it has yet to look at

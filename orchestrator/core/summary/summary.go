@@ -87,7 +87,7 @@ type list struct {
 
 // Store has the summaries of one team.
 type Store struct {
-	store     *state.Store
+	store     *state.Store        // has the journal, the time and the limits
 	lists     [4]list             // see listOf
 	byID      map[string]*Summary // those of all lists
 	maxBytes  int64               // of each list

@@ -184,7 +184,7 @@ func (f *filler) job(ctx context.Context, id string, terms services.Terms) error
 	return err
 }
 
-// summaries runs jobs of one kind until the team has forgotten the first one, which shows that their list is full.
+// summaries runs jobs of one kind until the team has forgotten one of them, which shows that their list is full.
 func (f *filler) summaries(ctx context.Context, kind string, terms services.Terms) error {
 	const batch = 500
 	for done := 0; done < maxJobs; done += batch {
@@ -201,14 +201,14 @@ func (f *filler) summaries(ctx context.Context, kind string, terms services.Term
 		switch {
 		case err != nil:
 			return err
-		case len(h.Jobs) == 0:
+		case len(h.Jobs) == 0, h.Forgotten.After(h.Jobs[0].Ended): // The first ones stay for as long as their results.
 			f.Logf("the list is full after %d jobs", done+batch)
 			return nil
 		case h.Jobs[0].Succeeded() == terms.Hold:
 			return fmt.Errorf("job %s has ended as %s: %s", h.Jobs[0].ID, h.Jobs[0].State, h.Jobs[0].Message)
 		}
 	}
-	return fmt.Errorf("the team still has the first of %d jobs", maxJobs)
+	return fmt.Errorf("the team still has all of %d jobs", maxJobs)
 }
 
 // projects deploys short-lived projects, in which each service has an image tag of its own.
