@@ -23,7 +23,9 @@ func (c *Client) PlanMachineRemoval(ctx context.Context, machine string, keepMas
 // RemoveMachine removes a dead machine for good. Unless tag is empty, it fails if the plan no longer has that tag. After an
 // interruption, a call with the new plan's tag finishes the removal. It fails if the machine stores snapshots or results that
 // lose does not give up.
-func (c *Client) RemoveMachine(ctx context.Context, machine string, keepMaster bool, lose machines.Losses, tag string) (*machines.Plan, error) {
+func (c *Client) RemoveMachine(
+	ctx context.Context, machine string, keepMaster bool, lose machines.Losses, tag string,
+) (*machines.Plan, error) {
 	query := url.Values{"machine": {machine}, "keep_master": {strconv.FormatBool(keepMaster)}, "if_tag": {tag}}
 	if lose.Results {
 		query.Set("lose_results", "true")

@@ -19,6 +19,9 @@ func LastCheck(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, fullID
 	return lastCheckIn(text)
 }
 
+// lastCheckIn returns the rest of the last line that an agent has written about a failed check.
+//
+//mezzo:readstext only to choose a line of a log for display
 func lastCheckIn(log string) (found string) {
 	for line := range strings.Lines(log) {
 		if _, rest, ok := strings.Cut(line, services.CheckLogPrefix); ok {

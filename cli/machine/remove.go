@@ -215,7 +215,8 @@ func printNextSteps(w io.Writer, p *machines.Plan) {
 		fmt.Fprintf(w, "`mezzo recover %s` restores their last snapshots.\n", output.OneLine(r.Volumes[i].Host))
 	}
 	if slices.ContainsFunc(r.Volumes, func(v views.Volume) bool { return v.Snapshot.IsZero() }) {
-		fmt.Fprintln(w, "For a volume without a snapshot, run `mezzo down PROJECT/SERVICE`, then `mezzo volumes import AGENT VOLUME FILE --force`\n"+
+		fmt.Fprintln(w, "For a volume without a snapshot, run `mezzo down PROJECT/SERVICE`, "+
+			"then `mezzo volumes import AGENT VOLUME FILE --force`\n"+
 			"or `mezzo volumes rm VOLUME --force`, and then `mezzo up`.")
 	}
 	if len(r.Snapshots) > 0 {

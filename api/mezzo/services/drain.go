@@ -110,7 +110,7 @@ const (
 	DrainMovesData DrainOutcome = "moves_data" // its volumes move, and it is briefly down
 	DrainRestarts  DrainOutcome = "restarts"   // it stops, and then starts on another agent
 	DrainMoves     DrainOutcome = "moves"      // its replacement is ready before it stops
-	DrainFinishes  DrainOutcome = "finishes"   // it belongs to a job whose time limit and grace period end before that deadline, and the drain waits
+	DrainFinishes  DrainOutcome = "finishes"   // it belongs to a job whose time limit and grace period end before that deadline
 	DrainLeaves    DrainOutcome = "leaves"     // it belongs to a global service, which runs on the other agents too
 )
 

@@ -42,7 +42,10 @@ func TestOutageOfADependency(t *testing.T) {
 		before := c.Mezzo("ps", "-q", "shop/web")
 		c.Mezzo("stop", "shop/db")
 		shows("2 tasks fail their health checks, but keep running, because the dependency db is down", "describe", "shop/web")
-		shows("a check failed: its command exited with status 1: wget: ", "logs", "shop/web")
+		c.Until("the log has the output of the check", func() bool {
+			logs := c.SpawnMezzo("logs", "shop/web")
+			return logs.Wait() == 0 && strings.Contains(logs.Output(), "a check failed: its command exited with status 1: wget: ")
+		})
 		shows("its command exited with status 1: wget: ", "describe", "shop/web")
 		if public := c.Mezzo("services", "-o", "json") + c.Mezzo("services", "events", "shop"); strings.Contains(public, "wget: ") {
 			t.Errorf("the output of the health check is outside the log:\n%s", public)
