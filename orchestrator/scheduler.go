@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
@@ -21,6 +20,7 @@ import (
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/wire/usage"
 	"mezzo/internal/agentcall"
+	"mezzo/internal/seal"
 	"mezzo/orchestrator/budget"
 	"mezzo/orchestrator/cluster"
 	corestate "mezzo/orchestrator/core/state"
@@ -69,13 +69,13 @@ type Ensemble interface {
 
 // Deps holds what the program provides to a Scheduler.
 type Deps struct {
-	Log       *slog.Logger       // required
-	Ensemble  Ensemble           // required
-	Prefix    string             // begins the names of all variables; only masters may have access to them
-	Release   string             // the version of this program
-	SealKey   *authority.SealKey // encrypts secrets; nil if the masters can store none
-	MasterTLS *tls.Config        // for calls to other masters; nil without certificates
-	Agents    *agentcall.Client  // calls agents
+	Log       *slog.Logger      // required
+	Ensemble  Ensemble          // required
+	Prefix    string            // begins the names of all variables; only masters may have access to them
+	Release   string            // the version of this program
+	SealKey   seal.Key          // encrypts secrets; nil if the masters can store none
+	MasterTLS *tls.Config       // for calls to other masters; nil without certificates
+	Agents    *agentcall.Client // calls agents
 	// Keep returns an error unless an upload exists, and protects it until Uses reports it.
 	Keep func(context.Context, uploads.Use) error
 	// Restored returns the restore after which the cluster is paused, or nil, and state.Config.LastRestore. The Scheduler calls it when a term

@@ -38,7 +38,7 @@ func (b Build) CopiedCredentials(ctx context.Context, img *push.Image) (problem 
 		err := walkContext(ctx, dir, dockerfile, func(file, name string, entry fs.DirEntry) error {
 			info, err := entry.Info()
 			if err != nil || !info.Mode().IsRegular() {
-				return nil //nolint:nilerr // a file that has vanished since the build can't be compared
+				return err
 			}
 			f := credfile.InspectFile(file, name, info.Size())
 			if f.Kind < credfile.Store || isNamed(named, name) || isNamed(named, f.Path) {

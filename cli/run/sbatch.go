@@ -50,7 +50,8 @@ func (s *runSpec) localPath(name string) string {
 	if !path.IsAbs(name) && s.upload {
 		return name
 	}
-	for _, flag := range slices.Concat(s.bundles.flags, slices.DeleteFunc(slices.Clone(s.volumes), func(v string) bool { return !path.IsAbs(v) })) {
+	hostPaths := slices.DeleteFunc(slices.Clone(s.volumes), func(v string) bool { return !path.IsAbs(v) })
+	for _, flag := range slices.Concat(s.bundles.flags, hostPaths) {
 		source, rest, _ := strings.Cut(flag, ":")
 		target, _, _ := strings.Cut(rest, ":")
 		if below, ok := strings.CutPrefix(name+"/", path.Clean(target)+"/"); ok {

@@ -66,7 +66,7 @@ func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll
 	f.pause = func() *backupapi.Restore { return backup.Paused(ens.State()) }
 	repositories := addRepositories(u, addBackup(u, f, ens, d), ens, d)
 	deps := orchestrator.Deps{
-		Log: d.Log, Ensemble: ens, Prefix: servicesPrefix, Release: d.Version.GetGitTag(), SealKey: d.SealKey,
+		Log: d.Log, Ensemble: ens, Prefix: servicesPrefix, Release: d.Version.GetGitTag(), SealKey: sealKeyOf(d),
 		Restored: func() (*backupapi.Restore, time.Time) { return f.pause(), backup.LastRestore(ens.State()) },
 		Keep:     u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: repositories, Machines: f.knownMachines,
 	}

@@ -193,7 +193,8 @@ func (p *project) tooMuch() error {
 		p.root, uploads.MaxBundleBytes>>20, uploads.MaxBundleEntries, strings.Join(largest, ", "), IgnoreFile, errs.Exhausted)
 }
 
-// findDangling sets p.Dangling and p.OuterDirs. A symlink that dangles on this machine too is not listed: its target may be in the task's image.
+// findDangling sets p.Dangling and p.OuterDirs. A symlink that dangles on this machine too is not listed:
+// its target may be in the task's image.
 func (p *project) findDangling() {
 	p.OuterDirs = map[string]string{}
 	for name, e := range p.entries {

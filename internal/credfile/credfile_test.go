@@ -1,4 +1,4 @@
-package credfile_test
+package credfile
 
 import (
 	"bytes"
@@ -24,7 +24,6 @@ import (
 	"mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/services"
 	"mezzo/client/login"
-	. "mezzo/internal/credfile"
 )
 
 func must[T any](v T, err error) T {

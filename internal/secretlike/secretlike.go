@@ -15,7 +15,10 @@ func Variable(name, value string) bool {
 		return true
 	}
 	words := strings.FieldsFunc(strings.ToUpper(name), func(r rune) bool { return r < 'A' || r > 'Z' })
-	if value == "" || name == "PWD" || len(words) == 0 || slices.Contains(describers, words[len(words)-1]) || slices.Contains(words, "PUBLIC") {
+	if value == "" || name == "PWD" || len(words) == 0 {
+		return false
+	}
+	if slices.Contains(describers, words[len(words)-1]) || slices.Contains(words, "PUBLIC") {
 		return false
 	}
 	return slices.ContainsFunc(words, func(word string) bool {

@@ -69,12 +69,6 @@ func withoutValues(pod object.Object) object.Object {
 	return pod
 }
 
-// SealKey encrypts texts for the log, as authority.SealKey does.
-type SealKey interface {
-	Seal(name string, text []byte) ([]byte, error)
-	Open(name string, sealed []byte) ([]byte, error)
-}
-
 // sealedMark begins an encrypted revision in the log. That is no JSON, so a master that can't decrypt it refuses the whole namespace.
 const sealedMark = "sealed:"
 

@@ -25,6 +25,7 @@ import (
 	"mezzo/client"
 	"mezzo/client/inprocess"
 	"mezzo/internal/lanes"
+	"mezzo/internal/seal"
 	"mezzo/orchestrator/pods/object"
 	"mezzo/replog/state"
 )
@@ -45,7 +46,7 @@ type Deps struct {
 	// Lag returns how long a team's scheduler has gone without checking for task updates. The field may be nil.
 	Lag func(team string) time.Duration
 	// SealKey encrypts the objects in the log. It is nil without certificates.
-	SealKey SealKey
+	SealKey seal.Key
 }
 
 // Master is the master beside which a Server runs.
@@ -58,13 +59,13 @@ type Master interface {
 
 // Server serves the API while its master leads. Call Attach before anything else. All other methods are safe for concurrent use.
 type Server struct {
-	deps           Deps
-	master         inprocess.Master
-	guard          *guard.Guard
+	deps           Deps                                            // as passed to New
+	master         inprocess.Master                                // the master's public API
+	guard          *guard.Guard                                    // decides who may do what
 	requireCurrent func(ctx context.Context, feature string) error // see Master
 
-	memory, streams *ledger.Shared
-	writes          *ledger.Meter
+	memory, streams *ledger.Shared // the teams' memory, and the accounts' open streams
+	writes          *ledger.Meter  // the bytes that each team writes to the log
 	watchTime       *ledger.Meter  // an estimate of the CPU time of each account's watches
 	workTime        *ledger.Meter  // the time that each team's changes take, apart from saving them
 	bodies          *lanes.Lanes   // limits the changes of each account whose bodies are in memory

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/mesos/secrets"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/internal/seal"
 	"mezzo/orchestrator/core"
 	"mezzo/orchestrator/core/effect"
 	corestate "mezzo/orchestrator/core/state"
@@ -20,7 +21,7 @@ import (
 )
 
 // shopWithKey returns a tenant that accepts jobs, and its master. key may be nil.
-func shopWithKey(t *testing.T, key *authority.SealKey) (*tenant, *vaultMaster) {
+func shopWithKey(t *testing.T, key seal.Key) (*tenant, *vaultMaster) {
 	one, m := newShop(t), &vaultMaster{values: map[string]string{}}
 	useMaster(one.set, m)
 	one.set.deps.SealKey, one.set.cfg.HasVault = key, key != nil
@@ -56,7 +57,7 @@ var jobEnv = []spec.Variable{
 }
 
 func TestJobVariablesAreHidden(t *testing.T) {
-	for _, key := range []*authority.SealKey{nil, {1}} {
+	for _, key := range []seal.Key{nil, authority.SealKey{1}} {
 		one, m := shopWithKey(t, key)
 		for _, id := range []string{"j1", "j2"} {
 			if err := submitTask(t, one, id, spec.Task{Env: jobEnv}); err != nil {

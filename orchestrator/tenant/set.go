@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mezzo/access/authority"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
@@ -21,6 +20,7 @@ import (
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/internal/agentcall"
+	"mezzo/internal/seal"
 	"mezzo/internal/supervise"
 	"mezzo/orchestrator/budget"
 	"mezzo/orchestrator/cluster"
@@ -62,7 +62,7 @@ type Deps struct {
 	// Repositories has the places and keys for snapshots. It may be nil.
 	Repositories Repositories
 	// SealKey encrypts the variables of one-off jobs. It is nil unless Config.HasVault is set.
-	SealKey *authority.SealKey
+	SealKey seal.Key
 }
 
 // Master is what tenants need from the master besides its public API.
