@@ -111,8 +111,8 @@ func hasMachineCertificate(text []byte) bool {
 	return false
 }
 
-// login has the fields that tell a stored login, or a credential of Mesos, from other JSON.
-type login struct {
+// storedLogin has the fields that tell a stored login, or a credential of Mesos, from other JSON.
+type storedLogin struct {
 	Masters           []string
 	Principal, Secret string
 	Token             string
@@ -126,19 +126,19 @@ func ownJSON(text []byte) string {
 		return ""
 	}
 	var file struct {
-		login
-		Logins, Credentials []login
+		storedLogin
+		Logins, Credentials []storedLogin
 		Keys                []string                 // `mezzo admin repository key -o json`
 		Open                struct{ Roots []string } // the sealed certificate authority
 		Context             string                   `json:"current-context"` // a kubeconfig
 		Users               []struct{ User struct{ Password string } }
 	}
 	_ = json.Unmarshal(text, &file) // a field of another type stays empty
-	isLogin := func(l login) bool {
+	isLogin := func(l storedLogin) bool {
 		return l.Principal != "" && (l.Secret != "" || len(l.Masters) > 0 && l.Token != "")
 	}
 	switch {
-	case isLogin(file.login) || slices.ContainsFunc(slices.Concat(file.Logins, file.Credentials), isLogin):
+	case isLogin(file.storedLogin) || slices.ContainsFunc(slices.Concat(file.Logins, file.Credentials), isLogin):
 		return "a login"
 	case file.Context == "mezzo" && len(file.Users) > 0 && file.Users[0].User.Password != "":
 		return "a login"
