@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -306,7 +307,11 @@ func mixedCluster(t *testing.T) *cluster {
 
 // TestSameRows checks that the table of each list, its JSON, and the request of the web page have the same rows.
 func TestSameRows(t *testing.T) {
+	t.Parallel()
 	c := mixedCluster(t)
+	run := func(args ...string) result { // One agent never reregisters, and a list of tasks waits for it until LeaderTimeout.
+		return executeWith(t, cli.Deps{LeaderTimeout: 2 * time.Second}, append(args, "--master="+c.addr())...)
+	}
 	for _, tc := range []struct {
 		line   string
 		column int
@@ -323,7 +328,7 @@ func TestSameRows(t *testing.T) {
 		{"volumes --filter=rows", 1, "name", "volumes?q=rows", "rows"},
 		{"volumes --filter=shop", 2, "name", "volumes?q=shop", "shop_data"}, // its host is "host7 (away)"
 	} {
-		table, asJSON := c.run(strings.Fields(tc.line)...), c.run(strings.Fields(tc.line+" -o json")...)
+		table, asJSON := run(strings.Fields(tc.line)...), run(strings.Fields(tc.line+" -o json")...)
 		for _, err := range []error{table.err, asJSON.err} { // One agent has not reregistered, so its tasks are missing.
 			if (err != nil) != strings.HasPrefix(tc.line, "ps") || err != nil && !strings.Contains(err.Error(), "may be incomplete") {
 				t.Fatalf("%s: %v", tc.line, err)
@@ -343,8 +348,8 @@ func TestSameRows(t *testing.T) {
 	}
 
 	var top struct{ Agents, Tasks json.RawMessage }
-	agents, tasks, _ := strings.Cut(c.run("top", "-a").stdout, "\n\n")
-	if err := json.Unmarshal([]byte(c.run("top", "-a", "-o", "json").stdout), &top); err != nil {
+	agents, tasks, _ := strings.Cut(run("top", "-a").stdout, "\n\n")
+	if err := json.Unmarshal([]byte(run("top", "-a", "-o", "json").stdout), &top); err != nil {
 		t.Fatal(err)
 	}
 	if !slices.Equal(columnOf(agents, 0), append([]string{"(total)"}, fieldOf(t, string(top.Agents), "host")...)) ||

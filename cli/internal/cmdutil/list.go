@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"net/url"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
@@ -13,6 +14,7 @@ import (
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/output"
 	"mezzo/client"
+	"mezzo/internal/pause"
 )
 
 // This file reads /views, from which commands learn all that they show of the cluster. So they show the same rows as
@@ -73,11 +75,32 @@ func (f *ListFlags) Add(cmd *cobra.Command, limit uint) {
 	}
 }
 
-// ReadRows is ReadList with the user's flags. query may be nil.
+// reregisterWait limits how long a list waits for the agents after a failover. Those that are alive need a second or two.
+const reregisterWait = 10 * time.Second
+
+// ReadRows is ReadList with the user's flags. query may be nil. If a new leader has yet to learn the tasks of some agents, ReadRows
+// waits briefly for them, because an incomplete list fails the command.
 func ReadRows[T any](ctx context.Context, op *Operator, f ListFlags, name string, query url.Values) (*views.List[T], error) {
 	filtered := url.Values{"q": {f.Filter}}
 	maps.Copy(filtered, query)
-	return ReadList[T](ctx, op, name, filtered, int(min(f.limit, math.MaxInt32)))
+	read := func() (*views.List[T], error) {
+		return ReadList[T](ctx, op, name, filtered, int(min(f.limit, math.MaxInt32)))
+	}
+	list, err := read()
+	if err != nil || list.Incomplete == "" || name != "tasks" {
+		return list, err
+	}
+	waiting, cancel := context.WithTimeout(ctx, min(reregisterWait, op.LeaderTimeout))
+	defer cancel()
+	for expectsAgents(waiting, op) && pause.For(waiting, 200*time.Millisecond) == nil {
+	}
+	return read()
+}
+
+// expectsAgents reports whether a new leader still waits for an agent whose machine is not known to be lost.
+func expectsAgents(ctx context.Context, op *Operator) bool {
+	l, err := View[views.Lookup](ctx, op, "lookup", url.Values{"ref": {"-"}}) // the answer to any ref has these counts
+	return err == nil && l.Reconnecting > len(l.Lost)
 }
 
 // PrintList prints list as JSON, or its items with table. It then tells the user what the list lacks, and lets the command fail

@@ -54,7 +54,8 @@ func (w *ward) await(want, verb string, args ...string) {
 	defer pace.Stop()
 	testenv.Until(w.t, fmt.Sprintf("mezzo %s prints %q", verb, want), func() bool {
 		<-pace.C
-		return strings.Contains(w.mezzo(verb, args...), want)
+		out, _ := w.Command(w.t.Context(), verb, args...).CombinedOutput() // a list fails while an agent does not answer
+		return strings.Contains(string(out), want)
 	})
 }
 

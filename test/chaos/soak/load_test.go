@@ -32,7 +32,14 @@ var operations = []operation{
 	{"exec that writes to the volume", 4, (*soak).writeEntry},
 	{"logs", 2, func(s *soak, _ int) error { return s.expect(0, "still here", "logs", "--tail=5", "shop/witness") }},
 	{"logs that lose their reader", 2, (*soak).followLogs},
-	{"ps", 1, func(s *soak, _ int) error { return s.expect(0, "witness", "ps", "-a") }},
+	{"ps", 1, func(s *soak, _ int) error {
+		p := s.SpawnMezzo("ps", "-a")
+		p.Wait()
+		if strings.Contains(p.Output(), "this may be incomplete") { // an agent is busy or restarts
+			return outcome(p, 1, "witness")
+		}
+		return outcome(p, 0, "witness")
+	}},
 	{"visits with HTTPS", 4, (*soak).visit},
 	{"watches", 6, (*soak).watch},
 }
