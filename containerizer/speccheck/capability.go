@@ -38,7 +38,8 @@ func (c checker) capabilities() error {
 		return c.g.CheckHost(grant.Privileged, "its capabilities are not limited")
 	}
 	rest := *p.Capabilities
-	if initsOwn := []string{"CAP_KILL"}; !p.NoNewPrivileges && slices.Equal(rest.Inheritable, initsOwn) && slices.Equal(rest.Ambient, initsOwn) {
+	initsOwn := []string{"CAP_KILL"}
+	if !p.NoNewPrivileges && slices.Equal(rest.Inheritable, initsOwn) && slices.Equal(rest.Ambient, initsOwn) {
 		rest.Inheritable, rest.Ambient = nil, nil // The init must be able to stop what sudo starts.
 	}
 	if err := onlyFields(rest, "Bounding", "Permitted", "Effective"); err != nil || !p.NoNewPrivileges {

@@ -21,7 +21,7 @@ func TestNamesOfSilentMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{machines: []hostnames.Machine{{Title: "master m1", Names: []string{"m1", "ops.example.org"}, Remembered: true}}}
 		go w.lead(t).Run()
-		time.Sleep(time.Minute + time.Second)
+		<-time.After(time.Minute + time.Second) // on synctest's clock
 		synctest.Wait()
 		w.machines = []hostnames.Machine{{Title: "master m1", Names: []string{"m1"}, Remembered: true, Silent: true}}
 		r := w.lead(t)

@@ -126,7 +126,7 @@ func explain(s *state.Service, v *state.Version, stale labels.StaleMount) string
 	case stale.Reason == reasons.VolumeInUse:
 		return fmt.Sprintf("another task was using the volume %s. Stop that task or wait for its end, and run `mezzo up` for all services", name)
 	case stale.Conflicts == 0:
-		return fmt.Sprintf("the volume %s has changed, and an agent of 0.4.0 can't merge edits into it. Upgrade the agent, and run `mezzo up`", name)
+		return "the volume " + name + " has changed, and an agent of 0.4.0 can't merge edits into it. Upgrade the agent, and run `mezzo up`"
 	}
 	var shown, paths []string
 	for _, file := range stale.Files {
@@ -138,6 +138,6 @@ func explain(s *state.Service, v *state.Version, stale labels.StaleMount) string
 		shown = append(shown, fmt.Sprintf("%d more", more))
 	}
 	return fmt.Sprintf("the volume %s has its own changes to %s. To keep those, undo your edit, or delete the local file that you have "+
-		"changed. To discard them, run `mezzo run --share-data -v %[1]s:/v busybox rm -r %[3]s`. Then run `mezzo up`",
+		"changed. To discard them, run `mezzo run --share-data -v %[1]s:/v --image=busybox -- rm -r %[3]s`. Then run `mezzo up`",
 		name, strings.Join(shown, ", "), strings.Join(paths, " "))
 }

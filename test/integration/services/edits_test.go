@@ -69,10 +69,10 @@ func TestEditsArrive(t *testing.T) {
 		// An edit of the same file fails the release, and remains a difference until the user takes the next step.
 		u.expect("mezzo exec app sh -c 'echo task > /conf/text'", 0)
 		u.expect("echo five > conf/text; mezzo up", 1, "did not arrive: .* changes to text",
-			"`mezzo run --share-data -v shop_dir.conf:/v busybox rm -r /v/text`")
+			"`mezzo run --share-data -v shop_dir.conf:/v --image=busybox -- rm -r /v/text`")
 		u.expect(both, 0, "^task\ntask\n$")
 		u.expect("mezzo up --dry-run --exit-code", 2)
-		u.expect(". ./.env; mezzo run --share-data -v shop_dir.conf:/v $IMAGE rm -r /v/text", 0)
+		u.expect(". ./.env; mezzo run --share-data -v shop_dir.conf:/v --image=$IMAGE -- rm -r /v/text", 0)
 		u.expect("mezzo up", 0, "!did not arrive")
 		u.expect(both+"; mezzo exec app cat /conf/rows", 0, "^five\nfive\nrow\n$")
 
@@ -80,7 +80,7 @@ func TestEditsArrive(t *testing.T) {
 		u.expect("mezzo exec app sh -c 'echo task > /conf/text'; mezzo stop", 0)
 		u.expect("echo six > conf/text; mezzo up --profile=job migrate", 1, "did not arrive")
 		u.expect(". ./.env; mezzo run -v shop_dir.conf:/v:ro $IMAGE ls /v", 0, "text", "!migrated")
-		u.expect(". ./.env; mezzo run --share-data -v shop_dir.conf:/v $IMAGE rm -r /v/text", 0)
+		u.expect(". ./.env; mezzo run --share-data -v shop_dir.conf:/v --image=$IMAGE -- rm -r /v/text", 0)
 		u.expect("mezzo up --profile=job migrate", 0)
 	})
 }
