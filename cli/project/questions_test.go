@@ -72,7 +72,9 @@ func (c deployment) run(t *testing.T, preview io.Writer) error {
 }
 
 func TestFlagsForMissingBuildFiles(t *testing.T) {
-	missing := func() *compose.Result { return &compose.Result{Notes: []compose.Note{{Service: "web", Key: "build", Question: true}}} }
+	missing := func() *compose.Result {
+		return &compose.Result{Notes: []compose.Note{{Service: "web", Key: "build", Question: true}}}
+	}
 	if u := (upper{file: missing(), rebuild: true}); u.checkBuildFiles() == nil {
 		t.Error("--build goes on without the files")
 	}
