@@ -32,7 +32,7 @@ const contextExample = `  mezzo context
 
 const missingContext = "CONTEXT: `mezzo context` lists them"
 
-// ContextCommand returns `mezzo context`. It changes only the user's own file of logins.
+// ContextCommand returns `mezzo context`.
 func ContextCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.Group(
 		&cobra.Command{Use: "context", Short: "List your clusters, and switch between them", Long: contextLong, Example: contextExample},
@@ -40,8 +40,7 @@ func ContextCommand(d cmdutil.Deps) *cobra.Command {
 		contextEditCommand(d, "use CONTEXT", "staging", "Make a context the current one", cmdutil.ArgCount(missingContext, 1, 1), useContext),
 		contextEditCommand(d, "rename CONTEXT NAME", "h1 prod", "Rename a context",
 			cmdutil.ArgCount("CONTEXT and its new NAME", 2, 2), renameContext),
-		contextEditCommand(d, "rm CONTEXT...", "staging", "Forget clusters, and your credentials for them",
-			cmdutil.ArgCount(missingContext, 1, math.MaxInt), removeContexts),
+		contextRemoveCommand(d),
 		contextAuthorityCommand(d),
 	)
 }
@@ -222,6 +221,34 @@ func renameContext(all *login.Contexts, args []string) (string, error) {
 	}
 	l.Name = name
 	return fmt.Sprintf("renamed %s to %s", args[0], name), nil
+}
+
+// contextRemoveCommand returns `mezzo context rm`. It removes a context even if its token can't be ended: the cluster may be gone.
+func contextRemoveCommand(d cmdutil.Deps) *cobra.Command {
+	cmd := contextEditCommand(d, "rm CONTEXT...", "staging", "Forget clusters, and your credentials for them",
+		cmdutil.ArgCount(missingContext, 1, math.MaxInt), removeContexts)
+	remove := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		all, err := d.Logins.Store.Load()
+		if err != nil {
+			return err
+		}
+		var logins []login.Login
+		for _, name := range names {
+			l, err := storedContext(all, name)
+			if err != nil {
+				return err
+			}
+			logins = append(logins, *l)
+			all.Remove(name) // only in memory, so that a repeated name fails here too
+		}
+		var failures []error
+		for _, l := range logins {
+			failures = append(failures, endLogin(cmd.Context(), d, &l))
+		}
+		return cmp.Or(remove(cmd, names), errors.Join(failures...))
+	}
+	return cmd
 }
 
 func removeContexts(all *login.Contexts, names []string) (string, error) {

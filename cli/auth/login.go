@@ -111,10 +111,7 @@ func logout(ctx context.Context, d cmdutil.Deps, target login.Target) error {
 	if found == nil || found.Token == "" && found.Secret == "" {
 		return errors.New("you are not logged in to this cluster: `mezzo context` lists your contexts")
 	}
-	var endErr error
-	if found.Token != "" && time.Now().Before(found.Expires) {
-		endErr = endToken(ctx, d, found.Name)
-	}
+	endErr := endLogin(ctx, d, found)
 	err = d.Logins.Store.Update(func(all *login.Contexts) error { // even after an error: the user may be leaving a shared machine
 		l, err := all.Get(found.Name)
 		if err == nil {
@@ -123,14 +120,22 @@ func logout(ctx context.Context, d cmdutil.Deps, target login.Target) error {
 		}
 		return err
 	})
-	switch {
-	case err != nil:
+	if err := cmp.Or(err, endErr); err != nil {
 		return err
-	case endErr != nil:
-		return fmt.Errorf("the token is removed from this machine, but a copy would work until %s, or until the account is changed or "+
-			"locked: %w", expiryText(found.Expires), endErr)
 	}
 	fmt.Fprintf(d.Stdout, "logged out of %s\n", found.Name)
+	return nil
+}
+
+// endLogin ends the token of l, if it has a valid one. Its error assumes that the caller deletes the stored token anyway.
+func endLogin(ctx context.Context, d cmdutil.Deps, l *login.Login) error {
+	if l.Token == "" || !time.Now().Before(l.Expires) {
+		return nil
+	}
+	if err := endToken(ctx, d, l.Name); err != nil {
+		return fmt.Errorf("the token for %s is removed from this machine, but a copy would work until %s, or until the account is "+
+			"changed or locked: %w", l.Name, expiryText(l.Expires), err)
+	}
 	return nil
 }
 
@@ -140,6 +145,10 @@ const logoutPatience = 15 * time.Second
 // endToken makes the cluster of a context refuse that context's token.
 func endToken(ctx context.Context, d cmdutil.Deps, name string) error {
 	d.LeaderTimeout = cmp.Or(d.LeaderTimeout, logoutPatience)
+	// A transport keeps the first login that it has used, and one command may end the tokens of several contexts.
+	d.Logins = &login.Transport{Base: d.Logins.Base, Store: d.Logins.Store, Now: d.Logins.Now, VerifyMaster: d.Logins.VerifyMaster}
+	d.HTTP = &http.Client{Transport: d.Logins}
+	defer d.Logins.CloseIdleConnections()
 	op, err := cmdutil.NewOperator(cmdutil.ClusterFlags{Context: name}, d)
 	if err != nil {
 		return err
