@@ -4,9 +4,14 @@ package directory
 // restore locks all accounts, until an admin has confirmed them. See docs/design/security.md#removed-accounts.
 
 import (
+	"errors"
 	"slices"
 	"time"
 )
+
+// ErrUnconfirmed is part of the refusal of an account that a restore has locked. Its tokens have not ended: they work again once an
+// admin has confirmed the account.
+var ErrUnconfirmed = errors.New("is locked since the masters were restored")
 
 // Restore identifies a restore of the masters. The zero value stands for none.
 type Restore struct {

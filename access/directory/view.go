@@ -115,8 +115,8 @@ func (v *View) Check(c access.Caller) error {
 		if v.Paused && c.Level == access.Framework { // A scheduler gives up if its login is refused, but it waits out an outage.
 			class = errs.Unavailable
 		}
-		return fmt.Errorf("%s is locked since the masters were restored, until an admin runs `mezzo user unlock %s`: %w",
-			c.Principal, grant.ShellWord(c.Principal), class)
+		return fmt.Errorf("%s %w, until an admin runs `mezzo user unlock %s`: %w",
+			c.Principal, ErrUnconfirmed, grant.ShellWord(c.Principal), class)
 	case isLocked && (!a.Removed || c.Generation == a.Generation):
 		return fmt.Errorf("%s is locked out; an administrator can run `mezzo user unlock`: %w", c.Principal, errs.Invalid)
 	case c.Generation != a.Generation:

@@ -16,6 +16,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/channel"
+	"mezzo/access/directory"
 	"mezzo/access/guesses"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/teams"
@@ -345,7 +346,7 @@ func (g *Guard) AuditLogin(r *http.Request, c access.Caller) {
 }
 
 // Unauthorized answers a request whose login is missing or wrong. The status is 401, or 429 after too many wrong logins,
-// or 503 if the server can't check the login now.
+// or 503 if the server can't check the login now, or 403 for an account that a restore has locked.
 func (g *Guard) Unauthorized(w http.ResponseWriter, r *http.Request, err error) {
 	if e := (ThrottledError{}); errors.As(err, &e) {
 		w.Header().Set("Retry-After", strconv.Itoa(e.Seconds))
@@ -360,6 +361,9 @@ func (g *Guard) Unauthorized(w http.ResponseWriter, r *http.Request, err error) 
 	scheme := "Basic"
 	if r.Header.Get(web.KeyHeader) != "" { // the web page has a form, so the browser must not show its own
 		scheme = "Bearer"
+	} else if errors.Is(err, directory.ErrUnconfirmed) { // 401 would tell a command that its token has ended, and that a login helps
+		g.refuse(w, r, access.Caller{}, http.StatusForbidden, errs.Text(err))
+		return
 	}
 	w.Header().Set("WWW-Authenticate", scheme+` realm="mezzo"`)
 	g.refuse(w, r, access.Caller{}, http.StatusUnauthorized, errs.Text(err))

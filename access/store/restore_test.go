@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -66,6 +67,10 @@ func TestRestoreLocksAccounts(t *testing.T) {
 	expect("adm", "fired", "root")
 	if err := st.View().Check(access.Caller{Principal: "ann", Level: access.Framework}); !errors.Is(err, errs.Unavailable) {
 		t.Errorf("a framework gets %v, and would not try again", err)
+	}
+	// With 401, the command would advise a login that fails, and take a logout for done although the token works again later.
+	if got := enter(newGuard(t, st, ""), "bob", ""); got != http.StatusForbidden {
+		t.Errorf("the token of an unconfirmed account gets the status %d, want 403", got)
 	}
 	mustChange(t, st, directory.SetLocked("cat", false))
 	expect("adm", "cat", "fired", "root")

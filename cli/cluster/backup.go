@@ -274,6 +274,9 @@ You can then run the command again, or unlock them one by one with mezzo user un
 			case err != nil:
 				return err
 			case !status.Paused:
+				if letIn {
+					op.Progress("the accounts can log in again")
+				}
 				return printBackupStatus(op, o, status)
 			case time.Since(start) >= *wait:
 				return errors.Join(printBackupStatus(op, o, status),
@@ -299,7 +302,6 @@ func askAboutAccounts(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator,
 		return false, err
 	}
 	if yes {
-		op.Progress("letting these accounts in")
 		return true, nil
 	}
 	const problem = "these accounts would work again, with the secrets that they had in the backup; " +

@@ -43,7 +43,8 @@ func TestResumeAsksAboutAccounts(t *testing.T) {
 		cmd.SetArgs(strings.Fields(row.flag + " --master=" + server.Listener.Addr().String()))
 		err := cmd.ExecuteContext(t.Context())
 		server.Close()
-		if letIn != row.letIn || (err != nil) != (letIn == "") || !strings.Contains(said.String(), "\nbob") {
+		if letIn != row.letIn || (err != nil) != (letIn == "") || !strings.Contains(said.String(), "\nbob") ||
+			strings.Contains(said.String(), "can log in again") != (letIn == "true") {
 			t.Errorf("%+v: let_in is %q, and the error %v, after:\n%s", row, letIn, err, &said)
 		}
 	}
