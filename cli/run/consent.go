@@ -108,9 +108,10 @@ func publicSecret(t *spec.Task, environ []string) string {
 		public = append(public, key+"="+t.Labels[key])
 	}
 	variables := slices.Clone(environ)
-	for _, word := range public { // env API_TOKEN=… program
-		if name, _, _ := strings.Cut(word, "="); strings.Trim(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == "" {
-			variables = append(variables, word)
+	for word := range strings.FieldsSeq(strings.Join(public, " ")) { // env API_TOKEN=… program, also in a shell's script
+		name, value, _ := strings.Cut(word, "=")
+		if strings.Trim(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == "" && !strings.ContainsAny(value, "$`") { // the job fills those in
+			variables = append(variables, name+"="+strings.Trim(value, `"';`))
 		}
 	}
 	for _, pair := range variables {

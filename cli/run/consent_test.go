@@ -15,8 +15,12 @@ func TestPublicSecret(t *testing.T) {
 		"API_TOKEN": {
 			{Command: []string{"curl", "-H", "Bearer t0ken-1"}}, {Labels: map[string]string{"a": "t0ken-1"}}, {URIs: []string{"http://h/?t0ken-1"}},
 		},
-		"PGPASSWORD": {{Command: []string{"env", "PGPASSWORD=hunter2", "psql"}}},
+		"PGPASSWORD": {
+			{Command: []string{"env", "PGPASSWORD=hunter2", "psql"}}, {Command: []string{"sh", "-c", "cd /; export PGPASSWORD='hunter2'; psql"}},
+		},
 		"": {
+			{Command: []string{"sh", "-c", `PGPASSWORD="$API_TOKEN" psql`}}, {Command: []string{"sh", "-c", "PASS=2 python train.py"}},
+			{Command: []string{"sh", "-c", "DB=postgres://ann:$API_TOKEN@db/shop migrate"}},
 			{Command: []string{"psql", "-U", "postgres", "ann-1234", "/etc/app.json"}}, {Command: []string{"sh", "-c", "PGPASSWORD=$API_TOKEN psql"}},
 			{Env: []spec.Variable{{Name: "API_TOKEN", Value: "t0ken-1"}}}, {Command: []string{"train", "sort_key=length1", ""}},
 		},
