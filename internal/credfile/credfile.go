@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"mezzo/internal/tenantfs/tarball"
 )
 
 // Kind says how sure it is that a file must not be uploaded.
@@ -62,7 +64,7 @@ func Inspect(name string, size int64, content io.Reader) Finding {
 	}
 	r := bufio.NewReaderSize(content, headBytes)
 	f := Finding{Path: name, Keys: keysIn(text)}
-	if f.What = ownText(name, text); f.What != "" {
+	if f.What = ownText(name, decompressed(tarball.FormatOf(r), text)); f.What != "" {
 		f.Kind = Own
 		return f
 	}
@@ -80,4 +82,21 @@ func Inspect(name string, size int64, content io.Reader) Finding {
 		f.Kind, f.What, f.Path = Own, "a backup", name
 	}
 	return f
+}
+
+// decompressed returns the beginning of a small compressed file, such as logins.json.gz or an archive of ~/.config. It returns any other
+// text as it is.
+func decompressed(format tarball.Format, text []byte) []byte {
+	if text == nil || format == tarball.Unknown || format == tarball.Tar {
+		return text
+	}
+	content, err := format.Decompress(bytes.NewReader(text))
+	if err != nil {
+		return text
+	}
+	defer content.Close()
+	if plain, _ := io.ReadAll(io.LimitReader(content, maxTextBytes)); len(plain) > 0 { // a part of a damaged file still counts
+		return plain
+	}
+	return text
 }

@@ -79,6 +79,8 @@ func TestOwnFiles(t *testing.T) {
 		"keys as JSON":                 string(must(json.Marshal(repository.Keys{Keys: []string{repository.TeamKey("k", "shop")}}))),
 		"a small backup":               backupOf(10),
 		"a large backup":               backupOf(1 << 20),
+		"compressed logins":            through(string(must(os.ReadFile(store.Path))), compress),
+		"a compressed token":           through(strings.Repeat("\x00", 512)+signed, compress),
 		"a compressed backup":          through(backupOf(1<<20), compress),
 	} {
 		if f := inspect("notes.txt", content); f.Kind != Own {
@@ -95,6 +97,7 @@ func TestOwnFiles(t *testing.T) {
 	}{
 		{through(backupOf(10), encrypt), LikelyOwn}, {through(backupOf(1<<20), encrypt), LikelyOwn},
 		{through("password\n", encrypt), Ordinary}, {through("mezzo-backup is a file", compress), Ordinary},
+		{`{"secret": "` + secret + `", "teams": ["shop"]}`, Store},
 		{secret + "\n", Store}, {"ABCDEFGHIJKLMNOPQRSTUVWXYZ\n", Ordinary}, {foreign, Ordinary},
 		{`{"principal": "Ms. Smith", "keys": ["a"], "secrets": 3}`, Ordinary},
 	} {

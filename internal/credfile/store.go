@@ -53,6 +53,7 @@ func storeOf(name string, text []byte, isKey bool) string {
 	case (slices.Contains(settingsFiles, base) || path.Ext(base) == ".env" && !isSample) && !hasOnlySettings(text):
 	case isKey && !checksumName().MatchString(name):
 	case len(text) < 64 && accountSecret().Match(text) && !slices.IsSorted(bytes.TrimSpace(text)): // the alphabet is sorted
+	case len(text) < 1024 && addedAccount().Match(text):
 	default:
 		return ""
 	}
@@ -63,6 +64,8 @@ var (
 	checksumName = lazy.Regexp(`(?i)sha-?256|sum|digest|hash`)
 	// accountSecret matches what `mezzo user add` prints: 26 characters of base32.
 	accountSecret = lazy.Regexp(`^\s*[A-Z2-7]{26}\s*$`)
+	// addedAccount matches what that command prints with -o json.
+	addedAccount = lazy.Regexp(`"secret":\s*"[A-Z2-7]{26}"`)
 )
 
 // isInPackage reports whether a file has come with a library, so that its keys are examples or those of tests.
