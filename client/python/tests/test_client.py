@@ -71,9 +71,13 @@ def test_a_retry_has_its_own_output(client: mezzo.Client, image: str) -> None:
 
 
 def test_waits_for_an_array(client: mezzo.Client, image: str) -> None:
-    job = client.start({"name": "array", "task": mezzo.task(image, ["true"])}, terms={"array": 3}, attached=False)
+    task = mezzo.task(image, ["sh", "-c", "echo $MEZZO_ARRAY_INDEX"])
+    job = client.start({"name": "array", "task": task}, terms={"array": 3}, attached=False)
     assert job.wait(TIMEOUT)["state"] == "finished"
     assert [element["state"] for element in client.get_queue(array=job.id)["jobs"] or []] == ["finished"] * 3
+    with pytest.raises(mezzo.Error, match=f"{job.id}.INDEX"):
+        job.output()
+    assert client.find(f"{job.id}.2").output() == "2\n"
 
 
 def test_a_refusal_has_the_reason(client: mezzo.Client, image: str) -> None:

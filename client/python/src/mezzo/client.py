@@ -135,11 +135,14 @@ class Job:
             raise Error(self._refusal)
 
     def output(self, tail: int | None = None) -> str:
-        """Returns what the job's latest task has printed so far, or the last lines of that. An array has no task of its own.
+        """Returns what the job's latest task has printed so far, or the last lines of that.
 
-        It raises Incomplete if a part of that is missing, for example because the output has outgrown its limit.
+        It raises Incomplete if a part of that is missing, for example because the output has outgrown its limit. It raises Error for an
+        array or a gang, which has no task of its own.
         """
         state = self.state
+        if state.get("array", {}).get("count"):
+            raise Error(f"each element of {self.id} has its own output; read it with find('{self.id}.INDEX').output()")
         if "agent_id" not in state:
             return ""
         task_id = f"{self.id}~{state['retried'] + 1}" if state.get("retried") else self.id
