@@ -23,7 +23,7 @@ type Asker struct {
 	ReadsLogs bool
 }
 
-// maxTriedPrerequisites limits the failed prerequisites that one answer looks at.
+// maxTriedPrerequisites limits the prerequisites that one answer looks at.
 const maxTriedPrerequisites = 64
 
 // outcomes sums up how the elements of a job have ended. A single job counts as one element.
@@ -195,19 +195,36 @@ func withoutCommands(text string) string {
 	return readable.Cut(text, state.MaxMessageBytes)
 }
 
-// waitSteps returns the steps for a job that has not ended. Waiting alone never ends for a job that is on hold.
+// waitSteps returns the steps for a job that has not ended. Waiting alone never ends while it or a prerequisite is on hold.
 func (q *Queue) waitSteps(id string, by Asker, them string) []api.NextStep {
 	wait := api.NextStep{Command: "queue wait", Job: id, Text: "waits for " + them}
+	heldID, held := q.heldFor(id, map[string]bool{})
+	switch {
+	case held == nil:
+		return []api.NextStep{wait}
+	case by.Allowed(state.Granted{Spec: held.Current.Spec, Grant: held.Current.Grant()}) != nil:
+		return []api.NextStep{{Text: held.OneOff.Entry.OnHoldBy + " has put " + heldID + " on hold, and you can't release it"}}
+	}
+	return []api.NextStep{{Command: "queue release", Job: heldID, Text: "ends the hold"}, wait}
+}
+
+// heldFor returns a job on hold that keeps the job with an ID waiting, or nil: that job itself, or one of its direct or indirect
+// prerequisites. heldID names it for a release. tried has the IDs that heldFor has looked at.
+func (q *Queue) heldFor(id string, tried map[string]bool) (heldID string, held *job) {
+	tried[id] = true
 	jobs := q.jobsOf(id)
 	if first, _ := q.firstFor(id); first != nil {
 		jobs = []*job{first}
 	}
-	i := slices.IndexFunc(jobs, func(o *job) bool { return o.OneOff.Entry.OnHoldBy != "" })
-	if i < 0 {
-		return []api.NextStep{wait}
+	if i := slices.IndexFunc(jobs, func(o *job) bool { return o.OneOff.Entry.OnHoldBy != "" }); i >= 0 {
+		return id, jobs[i]
 	}
-	if held := jobs[i]; by.Allowed(state.Granted{Spec: held.Current.Spec, Grant: held.Current.Grant()}) != nil {
-		return []api.NextStep{{Text: held.OneOff.Entry.OnHoldBy + " has put " + id + " on hold, and you can't release it"}}
+	for _, o := range jobs {
+		for _, p := range o.OneOff.Entry.After {
+			if held == nil && !tried[p.ID] && len(tried) < maxTriedPrerequisites {
+				heldID, held = q.heldFor(p.ID, tried)
+			}
+		}
 	}
-	return []api.NextStep{{Command: "queue release", Job: id, Text: "ends the hold"}, wait}
+	return heldID, held
 }
