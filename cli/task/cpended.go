@@ -86,6 +86,8 @@ func lastEnded(ctx context.Context, op *cmdutil.Operator, s resolve.Selection) (
 	}
 	var id string
 	switch replicas := s.Replicas(true /* previous */); {
+	case s.Service.IsJob() && slices.ContainsFunc(replicas, func(r resolve.Replica) bool { return r.Slot != replicas[0].Slot }):
+		return "", fmt.Errorf("each replica of the job %s has its own files; name one, as in %s/%s:PATH", s, s.Project.Name, replicas[0].Label)
 	case len(replicas) > 0:
 		id = slices.MaxFunc(replicas, func(a, b resolve.Replica) int { return a.Ended.Compare(b.Ended) }).ID
 	case s.Slot < 0: // The status of a service omits the replicas that were scaled away.

@@ -94,10 +94,20 @@ func TestCollect(t *testing.T) {
 	netns.Run(t, func(n *netns.Network) {
 		l := startLab(t, n)
 		l.testColleagues()
+		l.testReplicatedJob()
 		l.testCauses()
 		l.testLossOfPower()
 		l.testNewAgentIDs()
 	})
+}
+
+// testReplicatedJob checks that the files of one replica don't pass for those of a whole job of a Compose file.
+func (l *lab) testReplicatedJob() {
+	l.Succeeds(`echo '{name: batch, services: {part: {image: "upload://box", command: [echo, done], ` +
+		`deploy: {mode: replicated-job, replicas: 2}}}}' >batch.yaml; mezzo up -f batch.yaml`)
+	l.Fails("mezzo cp batch/part:stdout part", "name one, as in batch/part.")
+	l.Succeeds("mezzo cp batch/part.1:stdout part && cat part", "done\n")
+	l.Succeeds("mezzo down batch")
 }
 
 // testCauses collects an array in which elements go wrong in different ways, after a restart of all daemons.
