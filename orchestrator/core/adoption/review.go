@@ -9,6 +9,7 @@ import (
 	"mezzo/api/mezzo/volumes"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/batch"
+	"mezzo/orchestrator/core/jobs"
 	"mezzo/orchestrator/core/rollout"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
@@ -32,8 +33,15 @@ func Review(store *state.Store, queue *batch.Queue, inventory Inventory, final b
 		if message := cmp.Or(frozen, startsAgain(s)); message != "" {
 			all = append(all, backup.Finding{Name: s.Project + "/" + s.Name, Message: message})
 		}
+		waited := frozen == "" && jobs.WaitedInBackup(s)
+		if waited {
+			all = append(all, backup.Finding{Name: s.Project + "/" + s.Name, Message: jobs.MayHaveRun})
+		}
 		if !final {
 			return
+		}
+		if waited {
+			jobs.FailRunsOfBackup(s)
 		}
 		if frozen != "" {
 			s.Freeze(frozen)
