@@ -54,15 +54,15 @@ func DoubtOfCommand(ctx context.Context, op *cmdutil.Operator, load compose.Opti
 		return "", err
 	}
 	local := directory{origin: Of(ctx, place.Dir), project: project, named: place.Named, deletes: deletes}
-	return local.doubt(ctx, op, list, func() map[string]string {
+	return local.doubt(ctx, op, list, func() (*compose.Result, map[string]string) {
 		if file, err := op.LoadProject(ctx, load); err == nil && file.Count(compose.Refused) == 0 {
-			return programsOf(file)
+			return file, programsOf(file)
 		}
 		programs := map[string]string{} // These commands need no valid file.
 		for _, service := range compose.ServiceNames(ctx, load) {
 			programs[service] = ""
 		}
-		return programs
+		return nil, programs
 	})
 }
 
@@ -70,7 +70,7 @@ func DoubtOfCommand(ctx context.Context, op *cmdutil.Operator, load compose.Opti
 // is no reason to think so. list has the project's volumes and origins.
 func Doubt(ctx context.Context, op *cmdutil.Operator, file *compose.Result, here services.Origin, list *services.Volumes) (string, error) {
 	local := directory{origin: here, project: file.Project.Name, named: file.Place.Named}
-	return local.doubt(ctx, op, list, func() map[string]string { return programsOf(file) })
+	return local.doubt(ctx, op, list, func() (*compose.Result, map[string]string) { return file, programsOf(file) })
 }
 
 // directory is where a command has found its Compose file.
@@ -81,9 +81,9 @@ type directory struct {
 	deletes bool // the command deletes data, so it is not enough that the user has deployed the project before
 }
 
-// doubt implements Doubt. programs returns the result of programsOf, and is called only if Git can't decide.
+// doubt implements Doubt. read returns the file, if it is valid, and its programsOf. It is called only if Git can't decide.
 func (l directory) doubt(
-	ctx context.Context, op *cmdutil.Operator, list *services.Volumes, programs func() map[string]string,
+	ctx context.Context, op *cmdutil.Operator, list *services.Volumes, read func() (*compose.Result, map[string]string),
 ) (string, error) {
 	verdict, there := Judge(l.origin, l.named, list.Origins)
 	problem := func(why string) string {
@@ -105,10 +105,19 @@ func (l directory) doubt(
 	if err != nil {
 		return "", err
 	}
-	if why := l.judgeServices(programs(), servicesOf(l.project, status.Projects, list.Volumes), verdict == Likely, isOwn); why != "" {
-		return problem(why), nil
+	file, programs := read()
+	why := l.judgeServices(programs, servicesOf(l.project, status.Projects, list.Volumes), verdict == Likely, isOwn)
+	switch {
+	case why != "" || verdict == Likely || isOwn: // Otherwise only names speak for this directory so far.
+	case len(status.Projects) == 0 && l.origin.Host != there.Host:
+		why = "nothing shows that its data belongs to the application in this directory"
+	case file != nil:
+		why, err = compareSpecs(ctx, op, file, status.Projects)
 	}
-	return "", nil
+	if why == "" {
+		return "", err
+	}
+	return problem(why), nil
 }
 
 // judgeServices says why the directory's file may be another application than the deployed one, or returns "". Both maps are as from

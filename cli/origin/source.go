@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -47,8 +48,10 @@ func Staleness(ctx context.Context, dir string, here services.Source, running *s
 	if theirs == "" || here.Commit == "" || theirs == here.Commit {
 		return ""
 	}
-	if _, isAncestor := gitIn(ctx, dir, "merge-base", "--is-ancestor", theirs, here.Commit); isAncestor {
-		return ""
+	for _, commit := range amendments(ctx, dir, theirs) {
+		if _, isAncestor := gitIn(ctx, dir, "merge-base", "--is-ancestor", commit, here.Commit); isAncestor {
+			return ""
+		}
 	}
 	runs := fmt.Sprintf("release %d by %s runs commit %.7s", running.Number, running.User, theirs)
 	notAncestor := runs + ", which is not an ancestor of HEAD, so this may undo newer work; merge or rebase first"
@@ -70,6 +73,20 @@ func Staleness(ctx context.Context, dir string, here services.Source, running *s
 		return ""
 	}
 	return notAncestor
+}
+
+// amendments returns a commit, and those with which `git commit --amend` has replaced it in this checkout. Their author had its changes.
+func amendments(ctx context.Context, dir, commit string) []string {
+	all, before := []string{commit}, ""
+	log, _ := gitIn(ctx, dir, "reflog", "show", "--no-show-signature", "--format=%H %gs", "HEAD", "--") // empty after an error
+	for _, line := range slices.Backward(strings.Split(log, "\n")) {
+		after, action, _ := strings.Cut(line, " ")
+		if strings.HasPrefix(action, "commit (amend):") && slices.Contains(all, before) {
+			all = append(all, after)
+		}
+		before = after
+	}
+	return all
 }
 
 // fetchPatience limits the wait for the history of a shallow clone.

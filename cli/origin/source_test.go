@@ -70,6 +70,12 @@ func TestStaleClone(t *testing.T) {
 	typo := SourceOf(ctx, ann)
 	git(ann, "commit", "--amend", "-qm", "type")
 	expect(ann, typo, "")
+	// Nor does a correction of the deployed commit.
+	if err := os.WriteFile(filepath.Join(ann, "file"), []byte("corrected\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	git(ann, "commit", "--amend", "-qam", "type")
+	expect(ann, typo, "")
 	git(ann, "reset", "-q", "--hard", "HEAD~")
 	expect(ann, typo, "not an ancestor")
 
