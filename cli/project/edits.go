@@ -11,6 +11,7 @@ import (
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
 )
 
 // unsentEdits returns a sentence for each directory that has been deployed with its files so far, and that can no longer be
@@ -30,6 +31,40 @@ func unsentEdits(plan *services.Plan, file *compose.Result) (all []string) {
 		}
 	}
 	return all
+}
+
+// undeployedEdits returns a question for each directory of the service u.only whose volume a deployed service has with other files.
+// Only a release changes such a volume, so a run would get the deployed files.
+func (u *upper) undeployedEdits(ctx context.Context, volumes []services.Volume) (questions []question, err error) {
+	project := u.file.Project.Name
+	for _, m := range u.file.Project.Service(u.only[0]).Task.Mounts {
+		i := slices.IndexFunc(volumes, func(v services.Volume) bool { return resolve.NamesVolume(v, m.Source) })
+		if m.Kind != spec.VolumeMount || m.Bundle == "" || i < 0 {
+			continue
+		}
+		differs := func(own spec.Mount) bool {
+			return own.Kind == m.Kind && own.Source == m.Source && own.Bundle != m.Bundle
+		}
+		runsOtherFiles := func(v services.Version) bool { return v.Current && slices.ContainsFunc(v.Spec.Task.Mounts, differs) }
+		for _, claim := range volumes[i].Claims {
+			if claim.Project != project {
+				continue
+			}
+			list, err := u.op.Services().Versions(ctx, services.Scope{Project: project, Service: claim.Service})
+			if cmdutil.IsNotFound(err) {
+				continue
+			} else if err != nil {
+				return nil, err
+			}
+			if slices.ContainsFunc(list.Versions, runsOtherFiles) {
+				problem := fmt.Sprintf("the task would not get your files at %s, but those that %s was deployed with; "+
+					"`mezzo up` deploys your edits", m.Target, claim.Service)
+				questions = append(questions, question{problem, "Run it with the deployed files?", yesFlag})
+				break
+			}
+		}
+	}
+	return questions, nil
 }
 
 // warnOfEditedVariables says which of the restarted services would get other variables or secret files from `mezzo up`. It prints

@@ -83,7 +83,11 @@ func (u *upper) prepareRun(ctx context.Context) error {
 		return n.Key == "healthcheck" || n.Key == "command" && len(u.added.Command)+len(u.added.Entrypoint) > 0
 	})
 	task := []services.Change{{Service: u.only[0], Action: services.Create}}
-	if err := u.answers.settle(ctx, u.d, noteQuestions(u.file, task)...); err != nil {
+	edits, err := u.undeployedEdits(ctx, existing.Volumes)
+	if err != nil {
+		return err
+	}
+	if err := u.answers.settle(ctx, u.d, append(noteQuestions(u.file, task), edits...)...); err != nil {
 		return err
 	}
 	return u.upload(ctx)

@@ -30,7 +30,7 @@ func seeded(v *state.Version) (all []spec.Mount) {
 }
 
 // refills reports whether the tasks of a version order a refill. One-off jobs don't, and neither does a version that only runs
-// until its update goes on: they must not bring earlier files back.
+// until its update goes on: they must not bring earlier files back. ownsFiles has the exception.
 func refills(s *state.Service, v *state.Version) bool {
 	return s.OneOff == nil && len(seeded(v)) > 0 && !v.Spec.LacksEditsOf(s.Current.Spec)
 }
@@ -63,13 +63,37 @@ func earlier(s *state.Service, m spec.Mount) []string {
 	return all
 }
 
+// ownsFiles reports whether a one-off job is the run of a service, and may bring its files. It may unless a deployed service has other
+// files for one of its volumes. No release brings edits to the volume of a tool that is only ever run.
+func ownsFiles(s *state.Service, v *state.Version) bool {
+	if s.OneOff == nil || s.OneOff.Project == "" || len(seeded(v)) == 0 {
+		return false
+	}
+	if p := s.Store.Projects[s.OneOff.Project]; p != nil {
+		for _, other := range p.Services {
+			if other.Exists() && slices.ContainsFunc(seeded(v), func(m spec.Mount) bool { return hasOtherFiles(other.Current, m) }) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func hasOtherFiles(v *state.Version, m spec.Mount) bool {
+	bundle := bundleOf(v, m)
+	return bundle != "" && bundle != m.Bundle
+}
+
 // Order returns the list for the label labels.Refill of a new task, or nil if it gets no such label. The list is empty for a
 // service outside of a rollout, so that the launch after a restore keeps the restored files.
 func Order(s *state.Service, v *state.Version) []string {
+	all := []string{}
+	if ownsFiles(s, v) {
+		return all
+	}
 	if !refills(s, v) {
 		return nil
 	}
-	all := []string{}
 	if !s.Rollout.InProgress() && v.Spec.Job == nil {
 		return all
 	}

@@ -33,6 +33,10 @@ services:
     command: [touch, /conf/migrated]
     volumes: ["./conf:/conf"]
     x-mezzo: {completions: 1}
+  tool:
+    <<: *common
+    profiles: [tool]
+    volumes: ["./scripts:/scripts"]
 `
 
 // TestEditsArrive edits a directory that is mounted without :ro, before and after a task has written to it.
@@ -55,6 +59,12 @@ func TestEditsArrive(t *testing.T) {
 		u.expect("echo one | tee conf/text conf/old; mezzo up", 0, "!did not arrive")
 		u.expect("echo two > conf/text; rm conf/old; mezzo up", 0, "the files have changed", "!did not arrive")
 		u.expect(both+"; mezzo exec app ls /conf", 0, "^two\ntwo\ncache\nfile.yaml\ntext\n$")
+
+		// A run asks about the edits that only a release can bring, and brings the others itself.
+		u.expect("echo edit > conf/text; mezzo run app cat /conf/text", 125, "would not get your files at /conf", "add --yes")
+		u.expect("mezzo run --yes app cat /conf/text", 0, "(?m)^two$")
+		u.expect("mkdir scripts; echo first > scripts/text; mezzo run tool cat /scripts/text", 0, "(?m)^first$")
+		u.expect("echo second > scripts/text; mezzo run tool cat /scripts/text", 0, "(?m)^second$")
 
 		// Without its record, the volume is like one that has moved.
 		u.Agents[0].Sh("rm " + u.Agents[0].WorkDir() + "/volumes/named/*/*/shop_dir.conf/seed.json")
