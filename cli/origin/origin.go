@@ -86,6 +86,8 @@ func compare(a, b services.Origin, named bool) Verdict {
 	both := func(x, y string) bool { return x != "" && y != "" }
 	parent := func(o services.Origin) string { return path.Base(path.Dir(o.Dir)) }
 	switch {
+	case both(a.Remote, b.Remote) && a.Remote != b.Remote && both(a.RootCommit, b.RootCommit) && a.RootCommit != b.RootCommit:
+		return Other // Two machines may have the same name.
 	case a.Host == b.Host && a.Dir == b.Dir:
 		return Same
 	case both(a.Path, b.Path) && a.Path != b.Path:

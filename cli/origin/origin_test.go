@@ -61,3 +61,19 @@ func TestJudge(t *testing.T) {
 		t.Errorf("one of two origins is the same, but the verdict is %d", got)
 	}
 }
+
+// TestSamePlace covers machines that share a host name and a path, such as containers for development.
+func TestSamePlace(t *testing.T) {
+	at := func(remote, root string) services.Origin {
+		return services.Origin{Host: "ubuntu", Dir: "/workspace", Path: ".", Remote: remote, RootCommit: root}
+	}
+	for here, want := range map[services.Origin]Verdict{
+		at("example.org/acme/wiki", "b"):  Other,
+		at("example.org/acme/store", "a"): Same, // renamed
+		at("example.org/acme/shop", "b"):  Same, // with a new history
+	} {
+		if got, _ := Judge(here, false, []services.Origin{at("example.org/acme/shop", "a")}); got != want {
+			t.Errorf("%+v: got the verdict %d, want %d", here, got, want)
+		}
+	}
+}
