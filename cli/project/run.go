@@ -129,7 +129,14 @@ func AwaitDependencies(
 
 // unmet describes the first dependency that is not met yet, or returns "". It fails if a required one has failed.
 func (r *rollout) unmet(all []spec.Dependency) (line string, err error) {
+	bad := r.failedRelease()
 	for _, d := range all {
+		isChanged := func(c services.Change) bool { return c.Service == d.Service && c.Action != services.Unchanged }
+		if bad != nil && bad.Failure.WentBackTo != 0 && !d.Optional && slices.ContainsFunc(r.plan.Changes, isChanged) {
+			// The earlier version may meet the condition, but the task needs the new one.
+			return "", fmt.Errorf("the task depends on %s, whose release was rolled back because of %s: %s; --no-deps runs without it",
+				d.Service, bad.Failure.Service, output.OneLine(bad.Failure.Cause))
+		}
 		s := r.service(d.Service)
 		if s != nil && meets(s, d.Until) {
 			continue
