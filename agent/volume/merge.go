@@ -28,7 +28,7 @@ import (
 //
 // All other paths stay as they are, so what tasks have added or changed there survives.
 
-// survey describes the paths of a volume that some manifests name.
+// survey describes the paths of a volume that some manifests name, and the databases whose journals they name.
 type survey struct {
 	files    map[string]found    // by key
 	crowded  map[string]bool     // has the paths of the directories that contain something that no manifest names
@@ -43,7 +43,7 @@ type found struct {
 }
 
 // journalSuffixes end the names of the files in which SQLite and DuckDB keep changes that belong to the database with the rest of
-// the name. Replacing the database beside its journal would corrupt it.
+// the name. Replacing only one of the two would corrupt the database.
 var journalSuffixes = []string{"-wal", "-journal", ".wal"}
 
 // isPythonCache reports whether a path is one of Python's compiled files. Python rewrites them both on the user's machine and in
@@ -52,11 +52,15 @@ func isPythonCache(path string) bool {
 	return filepath.Base(filepath.Dir(path)) == "__pycache__" && filepath.Ext(path) == ".pyc"
 }
 
-// surveyOf examines the volume at dir. It reads only the files about which the manifests disagree, and never more than they contain.
+// surveyOf examines the volume at dir. It reads a file only if the manifests disagree about it or its journal, and never more than they
+// contain.
 func surveyOf(ctx context.Context, dir string, all ...manifest) (survey, error) {
 	s := survey{map[string]found{}, map[string]bool{}, map[string][]string{}}
 	isNamed := func(key string) bool {
 		return slices.ContainsFunc(all, func(m manifest) bool { return m[key].exists() })
+	}
+	differs := func(key string) bool {
+		return slices.ContainsFunc(all, func(m manifest) bool { return m[key] != all[0][key] })
 	}
 	return s, tenantfs.Walk(ctx, dir, func(e *tenantfs.Entry) error {
 		path, tooLong := e.Path()
@@ -69,14 +73,18 @@ func surveyOf(ctx context.Context, dir string, all ...manifest) (survey, error) 
 			}
 		}
 		key, f := keyOf(path), found{entry: entryOf(e), path: path}
+		journalDiffers := e.IsRegular() && slices.ContainsFunc(journalSuffixes, func(end string) bool { return differs(keyOf(path + end)) })
 		if !isNamed(key) {
+			if journalDiffers {
+				s.files[key] = f
+			}
 			if parent := filepath.Dir(path); isNamed(keyOf(parent)) {
 				s.crowded[parent] = true
 			}
 			return nil
 		}
 		var err error
-		isEdited := slices.ContainsFunc(all, func(m manifest) bool { return m[key] != all[0][key] })
+		isEdited := differs(key) || journalDiffers
 		if isEdited && slices.ContainsFunc(all, func(m manifest) bool { return m[key].kind() == f.kind() && m[key].Size == f.Size }) {
 			f.Sum, err = sumOf(e)
 			f.hasAttributes = e.IsRegular() && hasAttributes(e)
@@ -165,6 +173,7 @@ func (s survey) planMerge(base, next manifest, paths map[string]string, yielded 
 		}
 	}
 	for _, path := range sorted.Keys(m.write) {
+		s.planDatabase(m, next, path)
 		s.planParents(m, next, path)
 	}
 	for key, journals := range s.journals {
@@ -178,6 +187,22 @@ func (s survey) planMerge(base, next manifest, paths map[string]string, yielded 
 		}
 	}
 	return m
+}
+
+// planDatabase lets a written journal arrive only beside the database that the next bundle has for it.
+func (s survey) planDatabase(m *merge, next manifest, journal string) {
+	for _, suffix := range journalSuffixes {
+		database, ok := strings.CutSuffix(journal, suffix)
+		if !ok || m.write[journal].Size == 0 || m.replaces(database) || m.conflicts[database] {
+			continue
+		}
+		key := keyOf(database)
+		if has := s.files[key]; has.kind() == unix.S_IFREG && !has.equals(next[key]) {
+			m.conflicts[database], m.disputed = true, append(m.disputed, key)
+		} else if !has.exists() && next[key].kind() == unix.S_IFREG {
+			m.write[database] = next[key]
+		}
+	}
 }
 
 func (m *merge) replaces(path string) bool { return m.remove[path] || m.write[path].exists() }

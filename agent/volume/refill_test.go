@@ -306,3 +306,25 @@ func TestRefillAfterCrash(t *testing.T) {
 		}
 	}
 }
+
+// TestRefillKeepsJournalFromOtherDatabase has a program on the user's machine that has changed only the journal so far.
+func TestRefillKeepsJournalFromOtherDatabase(t *testing.T) {
+	for _, database := range []string{"db", "unbundled"} {
+		v := newSeeded(t)
+		v.edit = func(dir string) error {
+			return os.WriteFile(filepath.Join(dir, database+"-wal"), []byte("mine"), 0o644)
+		}
+		v.launch("edited", "", "one")
+		v.has(database+"-wal", "mine")
+		v.launch("one", "", "one")
+
+		v.write(database, "rows")
+		v.launch("edited", reasons.VolumeWritten, "one")
+		v.has(database+"-wal", "")
+
+		must(t, os.Remove(v.path(database))) // as the message says
+		v.launch("edited", "", "one")
+		v.has(database+"-wal", "mine")
+		v.has("db", "seed")
+	}
+}
