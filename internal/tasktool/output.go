@@ -33,13 +33,22 @@ func checkOutput(sandbox string, statSource func(*os.Root) (fs.FileInfo, error))
 		info, _ := root.Lstat(name) // nil if the file is missing, which is the same as no other file
 		return info
 	}
+	hasDropped := func(stream string) bool { // see outputtimes.DroppedMode; rotation takes that mark to the numbered files
+		for i, file := 1, stat(stream); file != nil; i++ {
+			if file.Mode()&fs.ModeSticky != 0 {
+				return true
+			}
+			file = stat(fmt.Sprintf("%s.%d", stream, i))
+		}
+		return false
+	}
 	source, _ := statSource(root) // likewise
 	for _, stream := range []string{"stdout", "stderr"} {
 		file, why := stat(stream), ""
 		switch isSource := os.SameFile(source, file); {
 		case file == nil || !isSource && !os.SameFile(source, stat(".")):
 			continue
-		case file.Mode()&fs.ModeSticky != 0: // see outputtimes.DroppedMode
+		case hasDropped(stream):
 			why = "the disk was full, or the logger was killed"
 		case stat(outputtimes.CutName(stream)) != nil:
 			why = "the output has outgrown its limit, so the agent has deleted the beginning"
