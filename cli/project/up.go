@@ -108,7 +108,8 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 				return err
 			})
 			if !check {
-				load.IsKey = func(text string) bool { return connect() == nil && u.op.Client.KeyTest(ctx)(text) }
+				keyTest := sync.OnceValue(func() bundle.KeyTest { return u.op.Client.KeyTest(ctx) }) // so that it asks the leader once
+				load.IsKey = func(text string) bool { return connect() == nil && keyTest()(text) }
 				load.Stored = func(project string) (map[string]compose.StoredVariable, error) {
 					if err := connect(); err != nil {
 						return nil, err

@@ -19,7 +19,7 @@ import (
 )
 
 // maxImageKeys limits the texts of an image that are compared with the cluster's keys.
-const maxImageKeys = 10_000
+const maxImageKeys = 100_000
 
 // EachFile calls visit for each regular file in each layer, including those that a later layer deletes. It skips the rest of a layer
 // that it can't read, which an agent can't unpack either.

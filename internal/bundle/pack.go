@@ -44,6 +44,7 @@ type Archive struct {
 	Ignored []string // left out because of an ignore file; Pack reads ignore files only for stores of credentials
 	Own     []string // mezzo's own files, which are left out; each path is followed by what the file is: "old/b.tar (a backup)"
 	// Credentials lists the stores of credentials in the archive on which no ignore file has decided. Ask before you upload them.
+	// For a single file, it says what that file may be.
 	Credentials []string
 	// Keys maps each text in the archive that may be a cluster's key to its file. package push checks them with the cluster.
 	Keys map[string]string

@@ -11,6 +11,10 @@ const AllowFlag = "--allow-credentials"
 
 // CredentialsProblem says why the user should decide on a.Credentials, and how. where names the source.
 func (a *Archive) CredentialsProblem(where string) string {
+	if a.Bundle.Path == soleFile {
+		return fmt.Sprintf("%s is %s. If it is one of mezzo, it contains the cluster's credentials, and the whole team can read an upload",
+			where, SomeOf(a.Credentials))
+	}
 	return fmt.Sprintf("the upload of %s contains credentials, which the whole team could read: %s. "+
 		"A line PATH in its %s leaves one out, and !PATH uploads it", where, SomeOf(a.Credentials), IgnoreFile)
 }

@@ -77,12 +77,15 @@ func (s *screen) admitDirectory(name string) bool {
 	return what == ""
 }
 
-// admitNamed checks the only file of an archive. The user has named it, which settles any doubt.
+// admitNamed checks the only file of an archive. The user has named it, so only a likely file of mezzo is a question.
 //
 // Errors: *OwnError.
 func (s *screen) admitNamed(f credfile.Finding) error {
 	if s.confirmKey(&f); f.Kind == credfile.Own {
 		return &OwnError{s.Source, f.What}
+	}
+	if f.Kind == credfile.LikelyOwn {
+		s.Credentials = []string{f.What}
 	}
 	s.noteKeys(f, s.Source)
 	return nil

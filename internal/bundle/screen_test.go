@@ -2,6 +2,7 @@ package bundle
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -57,5 +58,28 @@ func TestNamedOwnFileIsRefused(t *testing.T) {
 	}
 	if a := must(Pack(filepath.Join(dir, "c"), Options{})); len(a.Keys) != 1 {
 		t.Errorf("without a cluster, the keys to check are %v", a.Keys)
+	}
+}
+
+func TestKeyInOtherTextStaysOut(t *testing.T) {
+	dir := tree(t, ownFiles+`i notes "KEY=$(printf %064d 7)"; i conf.yaml "key: '$(printf %064d 7)'"; i lock "sum = $(printf %064d 8)"`)
+	a := must(Pack(dir, Options{IsKey: isTestKey}))
+	if got := filesOf(a); got != "a lock" || len(a.Own) != 2 || len(a.Credentials) > 0 {
+		t.Errorf("got the files %q, left out %q, and asks about %q", got, a.Own, a.Credentials)
+	}
+}
+
+func TestNamedEncryptedBackupAsks(t *testing.T) {
+	const nonce, tag = 16, 16
+	backup := "age-encryption.org/v1\n--- " + strings.Repeat("A", 43) + "\n" + strings.Repeat("x", nonce+4096+tag)
+	file := filepath.Join(t.TempDir(), "b.age")
+	if err := os.WriteFile(file, []byte(backup), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, a := range []*Archive{must(PackProject(file, ProjectOptions{})), must(PackContent([]byte(backup), 0o444))} {
+		problem := a.CredentialsProblem("b.age")
+		if len(a.Credentials) != 1 || !strings.Contains(problem, "encrypted backup") || strings.Contains(problem, IgnoreFile) {
+			t.Errorf("asks about %q with %q", a.Credentials, problem)
+		}
 	}
 }

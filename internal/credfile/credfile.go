@@ -31,8 +31,8 @@ type Finding struct {
 	What string
 	// Path is the file's path, or that of the directory which is the store, with a final slash: "home/.ssh/".
 	Path string
-	// Keys lists the lines of a file that has only lines in the format of a cluster's key. A checksum has that format too, so only the
-	// cluster can tell them apart.
+	// Keys lists the file's texts that have the format of a cluster's key. A checksum has that format too, so only the cluster can tell
+	// them apart.
 	Keys []string
 }
 
@@ -63,12 +63,13 @@ func Inspect(name string, size int64, content io.Reader) Finding {
 		content = bytes.NewReader(text)
 	}
 	r := bufio.NewReaderSize(content, headBytes)
-	f := Finding{Path: name, Keys: keysIn(text)}
-	if f.What = ownText(name, decompressed(tarball.FormatOf(r), text)); f.What != "" {
+	plain := decompressed(tarball.FormatOf(r), text)
+	f := Finding{Path: name, Keys: keysIn(plain)}
+	if f.What = ownText(name, plain); f.What != "" {
 		f.Kind = Own
 		return f
 	}
-	store := storeOf(name, text, len(f.Keys) > 0)
+	store := storeOf(name, text, hasOnlyKeys(text))
 	switch {
 	case store != "":
 		f.Kind, f.Path = Store, store

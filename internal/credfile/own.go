@@ -144,7 +144,7 @@ func ownJSON(text []byte) string {
 		return "a login"
 	case len(file.Open.Roots) > 0:
 		return "the cluster's certificate authority"
-	case len(file.Keys) > 0 && len(keysIn([]byte(strings.Join(file.Keys, "\n")))) > 0 && hasOnlyFields(text, "keys", "omitted"):
+	case hasOnlyKeys([]byte(strings.Join(file.Keys, "\n"))) && hasOnlyFields(text, "keys", "omitted"):
 		return "a key for snapshots"
 	}
 	return ""
@@ -163,14 +163,28 @@ func hasOnlyFields(text []byte, names ...string) bool {
 // maxKeys is more than the keys that a cluster has imported. A longer list is one of checksums.
 const maxKeys = 16
 
-// keysIn returns Finding.Keys.
-func keysIn(text []byte) []string {
-	if len(text) > maxKeys*(2*repository.KeyBytes+len("\r\n")) {
-		return nil
-	}
-	keys := strings.Fields(string(text))
-	if len(keys) == 0 || slices.ContainsFunc(keys, func(key string) bool { return repository.CheckKey(key) != nil }) {
-		return nil
+// keysIn returns Finding.Keys. It skips the digests of images.
+func keysIn(text []byte) (keys []string) {
+	start := 0 // of the present run of hexadecimal digits
+	for i := 0; i <= len(text); i++ {
+		if i < len(text) && ('0' <= text[i] && text[i] <= '9' || 'a' <= text[i] && text[i] <= 'f') {
+			continue
+		}
+		if i-start == 2*repository.KeyBytes && !bytes.HasSuffix(text[:start], []byte("sha256:")) {
+			if keys = append(keys, string(text[start:i])); len(keys) > maxKeys {
+				return nil
+			}
+		}
+		start = i + 1
 	}
 	return keys
+}
+
+// hasOnlyKeys reports whether a text is a short list of words that all have the format of a cluster's key.
+func hasOnlyKeys(text []byte) bool {
+	if len(text) > maxKeys*(2*repository.KeyBytes+len("\r\n")) {
+		return false
+	}
+	words := strings.Fields(string(text))
+	return len(words) > 0 && !slices.ContainsFunc(words, func(word string) bool { return repository.CheckKey(word) != nil })
 }
