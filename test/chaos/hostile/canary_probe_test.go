@@ -182,7 +182,7 @@ func (p *prober) useCalls(addr, endpoint string, empty proto.Message, forms []kn
 // wouldDisturb reports whether a call could end the caller's own framework, take the victim's offers, or give the
 // caller a secret with the name of the victim's.
 func (p *prober) wouldDisturb(endpoint, call string, form known) bool {
-	if call == "PUT_SECRET" {
+	if call == "PUT_SECRET" || call == "PUT_SECRETS" {
 		return form["principal"] == ""
 	}
 	id := form["framework_id"]

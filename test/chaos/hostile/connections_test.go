@@ -20,6 +20,8 @@ import (
 // agent, and checks the status line of each response. It also tries TLS and HTTP/2 on the same
 // ports. It is part of TestCluster.
 func testConnections(t *testing.T, c *cluster) {
+	// A daemon reads the body only after it has recognized its owner, which needs one of its own host names.
+	const chunked = "POST /api/v1 HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
 	for _, addr := range []string{c.Master, c.Agents[0]} {
 		for _, tc := range []struct{ name, request, wantPrefix string }{
 			{"garbage", "\x01\x02\xfe\xff\r\n\r\nhello\r\n\r\n", "HTTP/1.1 400 "},
@@ -30,15 +32,8 @@ func testConnections(t *testing.T, c *cluster) {
 			{"two lengths", "POST /api/v1 HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nab", "HTTP/1.1 400 "},
 			{"negative length", "POST /api/v1 HTTP/1.1\r\nHost: x\r\nContent-Length: -1\r\n\r\n", "HTTP/1.1 400 "},
 			{"length overflows", "POST /api/v1 HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999999999999\r\n\r\n", "HTTP/1.1 400 "},
-			{
-				"bad chunk", "POST /api/v1 HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n",
-				"HTTP/1.1 400 ",
-			},
-			{
-				"chunk size overflows",
-				"POST /api/v1 HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\nfffffffffffffffff\r\n",
-				"HTTP/1.1 400 ",
-			},
+			{"bad chunk", chunked + "zz\r\n", "HTTP/1.1 400 "},
+			{"chunk size overflows", chunked + "fffffffffffffffff\r\n", "HTTP/1.1 400 "},
 			{"header of two megabytes", "GET /health HTTP/1.1\r\nHost: x\r\nA: " + strings.Repeat("a", 2<<20) + "\r\n\r\n", "HTTP/1.1 431 "},
 			{"header without a colon", "GET /health HTTP/1.1\r\nHost: x\r\nA\r\n\r\n", "HTTP/1.1 400 "},
 		} {
@@ -153,7 +148,7 @@ func startSlowClients(t *testing.T, c *cluster) slowClients {
 			"half a body":             post + `{"type":`,
 			"no body":                 post,
 			"GET with a missing body": strings.Replace(post, "POST /api/v1", "GET /health", 1),
-			"no chunk":                "POST /api/v1 HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n",
+			"no chunk":                chunked + "",
 		} {
 			conn := dial(t, addr)
 			done := make(chan error, 1)
