@@ -23,6 +23,7 @@ files() {
 
 code=0
 # ANN demands type annotations.
-files '*.py' '^#!.*python' | xargs -0r "$ruff/bin/ruff" check --no-cache --select=E,F,W,B,I,UP,ANN --line-length=140 --target-version=py311 || code=1
+files '*.py' '^#!.*python' | xargs -0r "$ruff/bin/ruff" check --no-cache --select=E,F,W,B,I,UP,ANN --line-length=140 \
+	--target-version=py311 --config='lint.isort.known-first-party=["mezzo"]' || code=1
 files '*.sh' '^#!.*[/ ](ba|da)?sh\b' | xargs -0r shellcheck --external-sources || code=1
 exit $code

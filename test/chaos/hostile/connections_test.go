@@ -148,7 +148,7 @@ func startSlowClients(t *testing.T, c *cluster) slowClients {
 			"half a body":             post + `{"type":`,
 			"no body":                 post,
 			"GET with a missing body": strings.Replace(post, "POST /api/v1", "GET /health", 1),
-			"no chunk":                chunked + "",
+			"no chunk":                "POST /api/v1 HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n",
 		} {
 			conn := dial(t, addr)
 			done := make(chan error, 1)
