@@ -77,7 +77,11 @@ func (g *Generator) FillCall(m protoreflect.Message) (chosen protoreflect.Name) 
 	m.Set(kind, protoreflect.ValueOfEnum(value.Number()))
 	if f := fields.ByName(protoreflect.Name(strings.ToLower(string(value.Name())))); f != nil && f.Message() != nil && !m.Has(f) {
 		part := m.NewField(f)
-		g.Fill(part.Message())
+		if f.IsList() {
+			g.Fill(part.List().AppendMutable().Message())
+		} else {
+			g.Fill(part.Message())
+		}
 		m.Set(f, part)
 	}
 	return value.Name()
