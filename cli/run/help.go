@@ -32,8 +32,8 @@ var flagGroups = []cmdutil.FlagGroup{
 	{Title: "Health check flags:", Names: "health-cmd health-http health-tcp health-delay health-interval health-timeout " +
 		"health-grace health-failures"},
 	{Title: "Compose service flags:", Names: "build no-deps no-tty index service-ports use-aliases keep-data " +
-		"rerun-migrations skip-migrations"},
-	{Title: "Flags that answer a question:", Names: "allow-credentials allow-public allow-broken-links ignore-sbatch"},
+		"rerun-migrations skip-migrations yes same-project allow-stale"},
+	{Title: "Confirmation flags:", Names: "allow-credentials allow-public allow-broken-links ignore-sbatch"},
 	{Title: "Security and isolation flags:", Names: "cap-add cap-drop privileged security-opt group-add userns ipc cgroupns sysctl"},
 }
 
