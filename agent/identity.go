@@ -57,7 +57,7 @@ type home struct {
 	mu       sync.Mutex                 // guards the fields below
 	saved    identity                   // the identity as it is on disk
 	features *features.Set              // the format extensions that the file listed when it was loaded
-	marked   bool                       // the file on disk lists features.Release04
+	marked   bool                       // the file on disk lists features.Release05
 	members  map[string]json.RawMessage // all JSON members of the file, including those that newer agents added
 }
 
@@ -149,7 +149,7 @@ func (h *home) load() (identity, error) {
 		file.identity = identity{}
 	}
 	h.saved, h.features = file.identity, file.Features
-	h.marked = slices.Contains(file.Features.GetRequired(), features.Release04)
+	h.marked = slices.Contains(file.Features.GetRequired(), features.Release05)
 	_ = json.Unmarshal(data, &h.members) // can't fail: data was parsed as an object above
 	return file.identity, features.AgentFiles.Check(file.Features, h.identityPath(), newerFilesAdvice)
 }
@@ -158,7 +158,7 @@ func (h *home) load() (identity, error) {
 // added, by decoding the known members on top of a copy of the old ones.
 func (h *home) encode(i identity) ([]byte, error) {
 	// Merge keeps the features that only a newer release knows.
-	used := features.AgentFiles.Merge(features.AgentFiles.Using(h.release, features.Release04), h.features)
+	used := features.AgentFiles.Merge(features.AgentFiles.Using(h.release, features.Release04, features.Release05), h.features)
 	known, err := json.Marshal(identityFile{identity: i, Features: used})
 	if err != nil {
 		return nil, err

@@ -61,7 +61,7 @@ func (v *inventory) changes(records map[string][]byte) []checkpoint.Change {
 		}
 	}
 	v.noteUpdates(records)
-	used := []string{features.Release04}
+	used := []string{features.Release04, features.Release05}
 	if len(v.updateKeys) > 0 {
 		used = append(used, features.UpdateRecords)
 	}

@@ -82,11 +82,11 @@ func TestUpgradeOfWorkDir(t *testing.T) {
 	if err := errors.Join(err, CheckWorkDir(workDir), h.save(unchanged)); err != nil {
 		t.Fatal(err)
 	}
-	if data, _ := os.ReadFile(h.identityPath()); !strings.Contains(string(data), `"required":["release-0.4"]`) {
-		t.Errorf("release 0.3.0 would accept %s", data)
+	if data, _ := os.ReadFile(h.identityPath()); !strings.Contains(string(data), `"required":["release-0.4","release-0.5"]`) {
+		t.Errorf("an earlier release would accept %s", data)
 	}
-	if changes := newInventory("test").changes(nil); len(changes) != 1 || !strings.Contains(string(changes[0].Value), features.Release04) {
-		t.Errorf("release 0.3.0 would accept a checkpoint with %v", changes)
+	if changes := newInventory("test").changes(nil); len(changes) != 1 || !strings.Contains(string(changes[0].Value), features.Release05) {
+		t.Errorf("an earlier release would accept a checkpoint with %v", changes)
 	}
 }
 
@@ -259,7 +259,9 @@ func TestUpdateRecordsAreRequired(t *testing.T) {
 			t.Fatal(err)
 		}
 		// The mark of the release is always required, so look only at the other features.
-		others := slices.DeleteFunc(slices.Clone(j.inventory.startupSet.GetRequired()), func(name string) bool { return name == features.Release04 })
+		others := slices.DeleteFunc(slices.Clone(j.inventory.startupSet.GetRequired()), func(name string) bool {
+			return name == features.Release04 || name == features.Release05
+		})
 		refusal := (&features.Format{}).Check(&features.Set{Required: others}, "the file", "wait")
 		if len(r.Updates) != step.found || (refusal != nil) != (step.found > 0) {
 			t.Errorf("start %d: found %d updates, want %d; an agent without the feature gets %v", i, len(r.Updates), step.found, refusal)

@@ -90,12 +90,12 @@ func (s *Server) capture(ctx context.Context, term *state.Term) (c captured, err
 	return c, err
 }
 
-// markRelease adds features.Release04 to the registry among the variables, so that the previous release refuses to restore the backup.
+// markRelease adds this release's marks to the registry among the variables, so that the previous release refuses to restore the backup.
 // The first leader after a restore removes the mark again.
 //
 // Errors: errs.Corrupt.
 func markRelease(variables []state.Variable, release string) ([]state.Variable, error) {
-	marked := features.Registry.Using(release, features.Release04)
+	marked := features.Registry.Using(release, features.Release04, features.Release05)
 	name := registry.Features(marked).Name
 	if i := slices.IndexFunc(variables, func(v state.Variable) bool { return v.Name() == name }); i >= 0 {
 		stored := registry.NewState()

@@ -44,7 +44,7 @@ func declareFeatures(dir string, d Deps, w *wal.WAL, report *wal.Report) error {
 	}
 	// Keep declaring the features that this release does not know, because their data is still
 	// there.
-	set := features.Log.Merge(features.Log.Using(d.Release, features.Release04), stored)
+	set := features.Log.Merge(features.Log.Using(d.Release, features.Release04, features.Release05), stored)
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(set)
 	if err != nil || bytes.Equal(encoded, report.State[kindFeatures].Payload) {
 		return err

@@ -64,7 +64,8 @@ func TestUpgradeOfDirectory(t *testing.T) {
 		wantMarks string
 	}{
 		{&features.Set{Release: "mezzo 0.2.0 (v0.2.0)"}, errs.Unsupported, ""},
-		{&features.Set{Release: "mezzo 0.3.0 (v0.3.0)", Required: []string{"release-0.3"}}, nil, "release-0.4"},
+		{&features.Set{Release: "mezzo 0.3.0 (v0.3.0)", Required: []string{"release-0.3"}}, nil, "release-0.4 release-0.5"},
+		{&features.Set{Release: "mezzo 0.4.0 (v0.4.0)", Required: []string{"release-0.4"}}, nil, "release-0.4 release-0.5"},
 	} {
 		dir := t.TempDir()
 		if err := Create(dir, 1, [][]byte{[]byte("one")}); err != nil {

@@ -54,28 +54,31 @@ const InternalNetworks = "internal-networks"
 // SealedEnv is in use from a tenant's first job with encrypted variables on. A master that ignored it would run the job with empty values.
 const SealedEnv = "sealed-env"
 
-// The marks of releases. Release04 marks the files that release 0.4.0 has used, so that 0.3.0 refuses them: an agent's files, a replica's
+// The marks of releases. Release05 marks the files that release 0.5.0 has used, so that 0.4.0 refuses them: an agent's files, a replica's
 // log directory, and the registry in a backup. Each daemon marks only its own files. The mark never enters the replicated log of a running
-// cluster or a handshake, so the machines that still run 0.3.0 keep working during a rolling upgrade, and can still lead.
-// Release 0.3.0 has marked the same files with Release03, which this release accepts and replaces.
+// cluster or a handshake, so the machines that still run 0.4.0 keep working during a rolling upgrade, and can still lead.
+// The same files keep Release04, which shows that no role lends its guarantee. This release accepts and removes Release03.
 const (
 	Release03 = "release-0.3"
 	Release04 = "release-0.4"
+	Release05 = "release-0.5"
 )
 
 // The formats.
 var (
 	// AgentFiles is an agent's work_dir/meta: tasks.db and identity.json.
 	AgentFiles = newFormat(Feature{Name: UpdateRecords, Required: true}, Feature{Name: Release03, Required: true},
-		Feature{Name: Release04, Required: true})
+		Feature{Name: Release04, Required: true}, Feature{Name: Release05, Required: true})
 	// Registry is the masters' registry, in the replicated log and in backups.
-	Registry = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true})
+	Registry = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true},
+		Feature{Name: Release05, Required: true})
 	// Services is the state of one tenant's services, in the replicated log.
 	Services = newFormat(Feature{Name: VolumeAliases, Required: true}, Feature{Name: HostNames, Required: true},
 		Feature{Name: ArrayRanges, Required: true}, Feature{Name: Directories, Required: true},
 		Feature{Name: InternalNetworks, Required: true}, Feature{Name: SealedEnv, Required: true})
 	// Log is the directory of a replica of the replicated log.
-	Log = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true})
+	Log = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true},
+		Feature{Name: Release05, Required: true})
 	// Replicas is the protocol between replicas of the log.
 	Replicas = newFormat()
 	// Link is the protocol between an agent and the master.

@@ -130,7 +130,7 @@ func (u *upgrade) refusesRollback(h *netns.Host, state func(*netns.Host) string)
 	h.Binary = *older
 	h.Start()
 	u.Until("the older release exits on "+h.Name, h.Daemon.Ended)
-	u.Expect("the log of "+h.Name, h.Log()[logged:], "requires the feature", features.Release04, "start the release that wrote it")
+	u.Expect("the log of "+h.Name, h.Log()[logged:], "requires the feature", features.Release05, "start the release that wrote it")
 	if code, after := h.Daemon.Wait(), state(h); code != 1 || after != before {
 		u.t.Errorf("the older release has exited with code %d on %s. The state was:\n%sand is now:\n%s", code, h, before, after)
 	}
@@ -148,7 +148,7 @@ func (u *upgrade) refusesBackup() {
 	if p.Wait() == 0 {
 		u.t.Error("the older release has restored the backup")
 	}
-	u.Expect("the restore", p.Output(), "requires the feature", features.Release04)
+	u.Expect("the restore", p.Output(), "requires the feature", features.Release05)
 }
 
 // replace restarts the daemons of hosts with another binary, and checks the whole cluster.
