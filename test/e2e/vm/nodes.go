@@ -43,10 +43,18 @@ func (w *workspace) up(ctx context.Context, n int, k *kind, s size, fresh bool) 
 		w.log("%d nodes are up", n)
 		return c.Save(w.root)
 	}
-	if err := w.stop(ctx); err != nil {
-		return err
+	start := func() error {
+		if err := w.stop(ctx); err != nil {
+			return err
+		}
+		return w.restoreAll(ctx, c, t)
 	}
-	if err := w.restoreAll(ctx, c, t); err != nil {
+	err = start()
+	if err != nil && ctx.Err() == nil { // An emulated guest can hang as it starts; see keepCPUQuota. No test has used it yet.
+		w.log("up: trying once more after: %v", err)
+		err = start()
+	}
+	if err != nil {
 		return errors.Join(err, w.stop(context.WithoutCancel(ctx)))
 	}
 	if err := c.Save(w.root); err != nil {
