@@ -7,6 +7,7 @@ import "time"
 //	GET    BlobsAt/NAME?prefix=P   a list of Blob; it is empty if there is no such repository
 //	GET    BlobsAt/NAME?stat=ID    one Blob
 //	GET    BlobsAt/NAME?blob=ID    its content, or a Range of it
+//	GET    BlobsAt/masters?excess= how many bytes of the masters' backups exceed the agent's budget, as a number
 //	PUT    BlobsAt/NAME?blob=ID    stores or replaces it, atomically and durably
 //	DELETE BlobsAt/NAME?blob=ID    deletes it, if it exists
 //	DELETE BlobsAt/NAME?all=true   deletes the repository
@@ -17,6 +18,9 @@ const BlobsAt = "/repositories"
 
 // TicketHeader has the ticket with which the masters allow a request for BlobsAt.
 const TicketHeader = "Mezzo-Ticket"
+
+// DefaultHeader marks the requests of a snapshot that no user has asked for. They must stay within the agent's budget.
+const DefaultHeader = "Mezzo-Default-Snapshot"
 
 // TicketLifetime is how long a step may use a repository on another agent.
 const TicketLifetime = 24 * time.Hour

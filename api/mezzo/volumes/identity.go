@@ -52,8 +52,17 @@ const InventoryPath = "/volumes/inventory"
 // without data.
 type Inventory struct {
 	Disk     string `json:"disk"`     // see Place.Disk
-	Revision uint64 `json:"revision"` // changes with Copies; the agent also reports it to the master
+	Revision uint64 `json:"revision"` // changes with Copies and Excess; the agent also reports it to the master
 	Copies   []Copy `json:"copies"`   // sorted by team and name
+	// Excess has the teams whose snapshots take too much of the agent's disk. It is usually empty.
+	Excess map[string]Excess `json:"excess,omitempty"`
+}
+
+// Excess asks a team to delete default snapshots that an agent stores. The agent has no key, so it can't do that itself.
+type Excess struct {
+	Bytes int64 `json:"bytes"` // about how much to free
+	// Urgent says that the agent's budget is exceeded by far, so even the last snapshots of volumes should move to another agent.
+	Urgent bool `json:"urgent,omitempty"`
 }
 
 // Copy is one directory of an Inventory.

@@ -85,6 +85,12 @@ type Take struct {
 	ReadBack bool `json:"read_back,omitempty"`
 	// Descents is empty, or has an entry for each volume, which its snapshot stores.
 	Descents []Descent `json:"descents,omitempty"`
+	// Default says that no user has asked for the snapshot. It then stays within the budget of the agent that stores it, uses only
+	// disk space that no task needs, yields to services, and pauses the writers only if they are changing files.
+	Default bool `json:"default,omitempty"`
+	// Unless is empty, or has for each volume the ID of a good snapshot in that volume's repository. If all volumes provably still
+	// equal those snapshots, the step opens no repository and pauses nothing, and reports the snapshots as Unchanged.
+	Unless []string `json:"unless,omitempty"`
 }
 
 // Hook has commands that run inside a task, as its user. If Before fails, the snapshot fails. After runs in any case.
@@ -188,11 +194,13 @@ type Failure string
 // The failures.
 const (
 	Unreachable Failure = "unreachable" // the agent or the repository did not answer
-	Full        Failure = "full"        // the repository or the agent's disk has no space
+	Full        Failure = "full"        // the repository or the agent's disk has no space, or the store's budget is used up
+	NoStaging   Failure = "no_staging"  // the volume's own agent can't spare the disk space for a Default snapshot; no store is to blame
+	NoFreezer   Failure = "no_freezer"  // tasks are writing to the volume, and its agent can't freeze them
 	WrongKey    Failure = "wrong_key"
 	Damaged     Failure = "damaged"    // data in the repository is missing, or does not match its checksum
 	Missing     Failure = "missing"    // there is no such volume, incoming copy, repository or snapshot
-	LongPause   Failure = "long_pause" // the writers were thawed after MaxPause
+	LongPause   Failure = "long_pause" // the writers were thawed after MaxPause, or would have been
 	HookFailed  Failure = "hook"
 	InUse       Failure = "in_use"   // a container has the volume
 	Outdated    Failure = "outdated" // the agent has seen a later generation
@@ -211,6 +219,10 @@ type Snapshot struct {
 	// Data is that of the copy that it was taken of. Its ID is empty if it is unknown.
 	Data Identity `json:"data,omitzero"`
 	Descent
+	// Default is Take.Default. Only such snapshots are deleted to meet a budget.
+	Default bool `json:"default,omitempty"`
+	// Unchanged is set by a Take that has made no snapshot, because of Take.Unless. Only ID is known then.
+	Unchanged bool `json:"unchanged,omitempty"`
 	// NewRepository is set by a Take that has had to create the repository.
 	NewRepository bool `json:"new_repository,omitempty"`
 	// Unreadable is set by a List that can't read the snapshot's manifest. Only ID and Time are known then.
