@@ -284,7 +284,7 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 	const maxConflicts = 4
 	conflicts, uploaded := 0, false
 	for {
-		s.IfRevision, s.Data = nil, u.consent.choice()
+		s.IfRevision, s.StopFirst, s.Data = nil, nil, u.consent.choice()
 		plan, err := u.op.Services().Plan(ctx, s)
 		if err != nil {
 			return nil, explainRefusal(err)
@@ -313,7 +313,7 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 				continue
 			}
 		}
-		s.IfRevision = &plan.Revision
+		s.IfRevision, s.StopFirst = &plan.Revision, plan.StopFirst
 		done, err := u.op.Services().Submit(ctx, s)
 		if client.StatusOf(err) == http.StatusConflict && conflicts < maxConflicts {
 			conflicts++

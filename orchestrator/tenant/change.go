@@ -336,7 +336,7 @@ func (set *Set) Command(ctx context.Context, c access.Caller, command api.Comman
 		} else {
 			err = set.with(ctx, command.Team, perform)
 		}
-	case api.Rebalance:
+	case api.Rebalance, api.Restart:
 		err = set.withAgents(ctx, command.Team, perform)
 	default:
 		err = set.with(ctx, command.Team, perform)

@@ -40,6 +40,8 @@ type Submission struct {
 	ExternalNetworks []string `json:"external_networks,omitempty"`
 	// Data answers Plan.Questions.
 	Data DataChoice `json:"data,omitzero"`
+	// StopFirst names the services whose old tasks stop first in this update, whatever their order is. It answers Plan.StopFirst.
+	StopFirst []string `json:"stop_first,omitempty"`
 	// IfRevision, unless nil, refuses the submission with status 409 if the project's revision is another one.
 	// Set it to Plan.Revision of an earlier plan to get exactly that plan.
 	IfRevision *uint64 `json:"if_revision,omitempty"`
@@ -79,6 +81,8 @@ type Command struct {
 	Force bool `json:"force,omitempty"`
 	// Data answers Plan.Questions.
 	Data DataChoice `json:"data,omitzero"`
+	// StopFirst is as in a Submission, for Restart.
+	StopFirst []string `json:"stop_first,omitempty"`
 	// DryRun returns the plan, or the refusal, that the command would get, and changes nothing.
 	DryRun bool `json:"dry_run,omitempty"`
 	// IfRevision is as in a Submission. Set it to Plan.Revision of a dry run.
@@ -107,6 +111,9 @@ type Plan struct {
 	// Replaces is then the release that the project had before, if it had one.
 	Release  uint64   `json:"release,omitempty"`
 	Replaces *Release `json:"replaces,omitempty"`
+	// StopFirst names the services whose only replica must stop first, because its successor has no capacity beside it. Each has an
+	// entry in Risks. If the user agrees, copy the list to the request. Otherwise those updates wait for capacity until their deadline.
+	StopFirst []string `json:"stop_first,omitempty"`
 	// Details has general facts about the changes that need no decision. `mezzo up --verbose` prints them.
 	Details []string `json:"details,omitempty"`
 	// Questions has the changes of data that need consent, also those that the request has answered. Only a plan or a dry run
