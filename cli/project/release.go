@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -204,30 +203,5 @@ func (r *rollout) withRelease(err error) error {
 	if failed := r.failedRelease(); err != nil && failed != nil && failed.Failure.WentBackTo == 0 {
 		return fmt.Errorf("%w\n%s", err, failureText(failed))
 	}
-	if err != nil && !r.crashing.IsZero() && r.failedRelease() == nil {
-		return fmt.Errorf("%w\nrelease %d can still fail, and be rolled back automatically; `mezzo releases %s` shows it",
-			err, r.plan.Release, r.plan.Project)
-	}
 	return err
-}
-
-// crashLoopWait limits the wait for a crash loop to fail a release. Some crashes never do, such as those without a dependency.
-const crashLoopWait = 2 * time.Minute
-
-// awaitsCrashLoop reports whether a service crashes after its rollout has succeeded, and the masters are likely to fail the plan's
-// release for that soon. s may be nil.
-func (r *rollout) awaitsCrashLoop(c services.Change, s *services.Service) bool {
-	if s == nil || r.plan.Replaces == nil || c.Action != services.Create && c.Action != services.Update {
-		return false
-	}
-	current := r.project.Release
-	mayFail := current != nil && current.Number == r.plan.Release && current.Failure == nil && current.RolledBack.IsZero()
-	rolledOut := s.Rollout != nil && s.Rollout.Version == c.Version && s.Rollout.Outcome == services.Succeeded
-	if !mayFail || !rolledOut || !isCrashing(s) {
-		return false
-	}
-	if r.crashing.IsZero() {
-		r.crashing = time.Now()
-	}
-	return time.Since(r.crashing) < crashLoopWait
 }

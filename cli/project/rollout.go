@@ -80,7 +80,6 @@ type rollout struct {
 	moving  map[string]bool   // the IDs of the tasks that a rebalance has wanted to move
 	adopted map[string]uint64 // the versions of the rollouts that an earlier command has begun, by service; see adopt
 
-	crashing time.Time // when a service of the release was first seen to crash after its rollout; see awaitsCrashLoop
 }
 
 func newRollout(d cmdutil.Deps, op *cmdutil.Operator, plan *services.Plan) *rollout {
@@ -165,9 +164,6 @@ func (r *rollout) judge(ctx context.Context) (done bool, err error) {
 		v, text := judgeChange(c, s)
 		if c.Action == services.Adjust && s != nil {
 			v, text = r.judgeMoves(s, v, text)
-		}
-		if v == failed && r.awaitsCrashLoop(c, s) {
-			v = pending
 		}
 		unchanged := c.Action == services.Unchanged && s != nil
 		if unchanged {

@@ -261,25 +261,6 @@ func TestRollbackText(t *testing.T) {
 	}
 }
 
-// TestUpAwaitsTheResultOfACrashLoop has a service that begins to crash after its update has succeeded.
-func TestUpAwaitsTheResultOfACrashLoop(t *testing.T) {
-	plan := &services.Plan{
-		Project: "shop", Release: 2, Replaces: &services.Release{Number: 1},
-		Changes: []services.Change{{Service: "web", Action: services.Update, Version: 2}},
-	}
-	r := newRollout(cmdutil.Deps{}, &cmdutil.Operator{Progress: func(string, ...any) {}}, plan)
-	rollout := &services.Rollout{Version: 2, Outcome: services.Succeeded}
-	web := services.Service{Name: "web", State: services.Failing, Version: 2, Desired: 1, Failing: 1, Rollout: rollout}
-	r.project = &services.Project{Release: &services.Release{Number: 2, Outcome: services.Succeeded}, Services: []services.Service{web}}
-	if over, err := r.judge(t.Context()); over {
-		t.Fatalf("the wait has ended before the release has failed: %v", err)
-	}
-	r.crashing = time.Now().Add(-crashLoopWait)
-	if over, err := r.judge(t.Context()); !over || !strings.Contains(fmt.Sprint(r.withRelease(err)), "release 2 can still fail") {
-		t.Errorf("got %t, %v; want the end of the wait", over, r.withRelease(err))
-	}
-}
-
 // TestProgressPrintsEachFailureOnce also checks that a service that keeps crashing does not count as progress.
 func TestProgressPrintsEachFailureOnce(t *testing.T) {
 	var out strings.Builder

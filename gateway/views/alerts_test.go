@@ -14,6 +14,7 @@ import (
 func TestAlerts(t *testing.T) {
 	const output = "PASSWORD=1"
 	outage := &services.Outage{Cause: "its machine h1 does not answer", Next: "recover"}
+	loop := &services.CrashLoop{Cause: "it exited", Next: "roll back"}
 	run := &services.FailedRun{Number: 4, Cause: "it exited"}
 	project := services.Project{
 		Name: "shop",
@@ -27,7 +28,7 @@ func TestAlerts(t *testing.T) {
 			{Name: "db", State: services.IsDown, Desired: 1, Message: output, Detail: output, Outage: outage},
 			{Name: "web", State: services.Degraded, Desired: 2, Ready: 1},
 			{Name: "loop", State: services.Failing, Desired: 1, Ready: 1, Failing: 1},
-			{Name: "limps", State: services.Failing, Desired: 3, Ready: 2, Failing: 1},
+			{Name: "limps", State: services.Failing, Desired: 3, Ready: 2, Failing: 1, Release: 2, CrashLoop: loop},
 			{Name: "old", State: services.Stopped},
 			{Name: "backup", Mode: "job", State: services.Scheduled, LastOutcome: services.GaveUp, Message: output, FailedRun: run},
 			{Name: "mail", Mode: "job", State: services.Scheduled, LastOutcome: services.Succeeded, FailedRun: run},
@@ -37,6 +38,9 @@ func TestAlerts(t *testing.T) {
 	array := services.OneOff{Name: "frames", Message: output, Array: services.ArrayStatus{Count: 1000, FailedCount: 1000}}
 	var got []string
 	for _, a := range Alerts(time.Now(), []services.Project{project}, []services.Volume{volume}, services.FailedJobs{Count: 10, Latest: array}) {
+		if a.Topic == webhooks.CrashLoop && a.Verdict == webhooks.Unknown {
+			continue
+		}
 		got = append(got, fmt.Sprintf("%s|%s|%s|%s", []string{"bad", "good", "unknown"}[a.Verdict], a.Title, a.Cause, a.Next))
 	}
 	want := []string{
@@ -45,7 +49,9 @@ func TestAlerts(t *testing.T) {
 		"bad|Release 3 of shop by ann has failed, and the project was rolled back to release 2|web: it exited|fix",
 		"unknown|||",
 		"good|shop/limps is up again||",
+		"bad|shop/limps keeps crashing in release 2|it exited|roll back",
 		"good|shop/old is no longer meant to run||",
+		"good|shop/old has stopped crashing||",
 		"bad|Run 4 of shop/backup has failed|it exited|run `mezzo logs shop/backup`",
 		"good|Run 4 of shop/mail has failed|it exited|run `mezzo logs shop/mail`",
 		"bad|The snapshots of data are overdue|it has no good snapshot|run `mezzo volumes`",

@@ -14,9 +14,10 @@ import (
 	"mezzo/api/mezzo/services/spec"
 )
 
-// These verbs serve the stories about readiness and trials:
+// These verbs serve the stories about readiness and crash loops:
 //
 //	failed_versions SERVICE    shows those that are marked as failed
+//	lose_trial SERVICE         gives its paused version 2 the records of one that release 0.4.0 has paused after its success
 //	listen TASK [PORTS|none]   it opens its port, or now has these ports
 //	visit NAME DURATION        passes the time, and shows each change of the tasks that would answer a visitor of the site
 //
@@ -38,6 +39,13 @@ func init() {
 			}
 		}
 		w.print("failed versions: %v", numbers)
+	}, "lose_trial": func(w *world, args []string) {
+		for key, record := range w.records {
+			w.records[key] = regexp.MustCompile(`"turn":\d+`).ReplaceAll(record, []byte(`"turn":0`))
+		}
+		key := "version/p/" + args[0] + "/2"
+		w.records[key] = append([]byte(`{"trial":{"id":2,"lost":true},`), w.records[key][1:]...)
+		w.failover(0)
 	}, "listen": func(w *world, args []string) {
 		p := w.task(args[0])
 		p.notes.listens, p.notes.closed = labels.ListPorts(labels.PortList(append(args, "80")[1]).Ports()), ""

@@ -58,9 +58,9 @@ type build struct {
 
 // deployment is an accepted `mezzo up` that has made a release.
 type deployment struct {
-	builds map[string]*build // by service
-	serial int
-	at     time.Duration
+	builds    map[string]*build // by service
+	serial    int
+	succeeded bool // the status has shown that
 	// safe is the release that must come back if this one fails, or nil if this one may stay.
 	safe *deployment
 }
@@ -171,7 +171,7 @@ func deploy(w *world, a arguments) {
 	var plan api.Plan
 	w.user.add(&request{apply: func(c *core.Core) error {
 		if d.serial == 0 {
-			d.at, d.safe = w.elapsed, s.safeFor(d, c)
+			d.safe = s.safeFor(d, c)
 		}
 		answer, err := c.Submit(w.nowOf(c), sub, author)
 		if err != nil {
@@ -234,6 +234,11 @@ func (d *deployment) mayHaveStarted(w *world) bool {
 
 func hasBad(builds map[string]*build) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(builds)), (*build).isBad)
+}
+
+// mustFail reports whether the flaw of a build shows during its update.
+func mustFail(builds map[string]*build) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(builds)), func(b *build) bool { return b.isBad() && !b.is(late) })
 }
 
 // commandSite returns the operation that gives a command for a service of the site, or for the whole if that is "all". A second
@@ -324,8 +329,14 @@ func (s *site) exited(t *launched) {
 	}
 }
 
-// observe notes which builds the status shows with all replicas.
+// observe notes which builds the status shows with all replicas, and checks that the success of a release is final.
 func (s *site) observe(p api.Project) {
+	if r := p.Release; r != nil && r.Outcome == api.Succeeded && s.releases[r.Number] != nil {
+		s.releases[r.Number].succeeded = true
+	}
+	if r := p.FailedRelease; r != nil && s.releases[r.Number] != nil && s.releases[r.Number].succeeded {
+		s.w.fail(OldCode, "release %d has failed after its success", r.Number)
+	}
 	for _, shown := range p.Services {
 		if b := s.withImage(shown.Image); shown.State == api.Healthy && shown.Ready > 0 && shown.Rollout.Outcome == api.Succeeded {
 			b.served = cmp.Or(b.served, s.w.elapsed)
@@ -353,8 +364,8 @@ func (s *site) whyNotRunning(p api.Project, d *deployment, spared string) string
 	return ""
 }
 
-// whyUnsettled returns why the site is not at rest, or "". healed is when the faults ended.
-func (s *site) whyUnsettled(t *tenant, healed time.Duration) string {
+// whyUnsettled returns why the site is not at rest, or "".
+func (s *site) whyUnsettled(t *tenant) string {
 	all, newest := t.core.Projects(t.host.now(), siteProject, ""), s.releases[s.newest]
 	if newest == nil {
 		return ""
@@ -373,9 +384,8 @@ func (s *site) whyUnsettled(t *tenant, healed time.Duration) string {
 		return fmt.Sprintf("release %d has no result", p.Release.Number)
 	case why != "", current == nil, s.amended > newest.serial:
 		return why
-	case healed-newest.at > 5*time.Minute: // A late crash may come after the ten minutes in which it counts.
 	case current == newest && newest.mayHaveStarted(s.w):
-	case hasBad(newest.builds) && newest.safe != nil && current != newest.safe:
+	case mustFail(newest.builds) && newest.safe != nil && current != newest.safe:
 		return fmt.Sprintf("release %d is bad and has changed no data, but release %d is current and has %s",
 			s.newest, p.Release.Number, p.Release.Outcome)
 	case !hasBad(newest.builds) && s.w.isCalm() && (current != newest || p.Release.Outcome != api.Succeeded):

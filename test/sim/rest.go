@@ -83,7 +83,7 @@ func (w *world) whyRestless(healed time.Duration) string {
 	if why := cmp.Or(w.whyMiscounted(t), w.whyRunning(t), w.whyTransferring(t.tenant), w.file.whyWaiting(t.tenant)); why != "" {
 		return why
 	}
-	if why := cmp.Or(w.site.whyUnsettled(t.tenant, healed), w.receiver.whyWaiting(t.tenant)); why != "" {
+	if why := cmp.Or(w.site.whyUnsettled(t.tenant), w.receiver.whyWaiting(t.tenant)); why != "" {
 		return why
 	}
 	shown, running := map[string]api.Service{}, w.runningByService()

@@ -101,6 +101,8 @@ type Service struct {
 	LastOutcome Outcome `json:"last_outcome,omitempty"`
 	// Outage is set in the state "down".
 	Outage *Outage `json:"outage,omitempty"`
+	// CrashLoop is set while a replica keeps crashing in a version whose rollout has succeeded.
+	CrashLoop *CrashLoop `json:"crash_loop,omitempty"`
 	// FailedRun is the latest of a job's kept runs that has failed. A service has one in the state "failed".
 	FailedRun *FailedRun `json:"failed_run,omitempty"`
 }
@@ -110,6 +112,12 @@ type Outage struct {
 	Since time.Time `json:"since"` // when the last ready replica was lost
 	Cause string    `json:"cause"` // such as "its machine h1 does not answer"
 	Next  string    `json:"next"`  // what to do, with a command
+}
+
+// CrashLoop says how the tasks of a service keep ending. Like an Outage, it quotes nothing that a task has printed.
+type CrashLoop struct {
+	Cause string `json:"cause"` // such as "its task on h1 exited with code 1"
+	Next  string `json:"next"`  // what to do, with the command for a rollback if there is an earlier release
 }
 
 // FailedRun says why a job or a service has failed. Like an Outage, it quotes nothing that a task has printed.
@@ -236,7 +244,7 @@ type Version struct {
 	Source  Source `json:"source,omitzero"`
 	// Failed is set if the version has a Failure, or if that release has failed, and no other has worked with this version.
 	Failed bool `json:"failed,omitempty"`
-	// Failure says why the version itself has failed, in its rollout or in the ten minutes after it. It is empty after a recovery.
+	// Failure says why the version itself has failed in its rollout. It is empty after a recovery.
 	Failure string `json:"failure,omitempty"`
 	// RolledBack is when a user last returned to this version, and RolledBackBy is that user's account.
 	RolledBack   time.Time    `json:"rolled_back,omitzero"`

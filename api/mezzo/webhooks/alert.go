@@ -8,10 +8,11 @@ import (
 // Topic is what an Alert is about.
 type Topic string
 
-// The topics. Outages, snapshots, stuck shims, sick agents, certificates and clocks are conditions, which begin and end.
+// The topics. Outages, crash loops, snapshots, stuck shims, sick agents, certificates and clocks are conditions, which begin and end.
 // The others happen once.
 const (
 	Outage    Topic = "outage"     // a service is down
+	CrashLoop Topic = "crash_loop" // a service keeps crashing after its release has succeeded
 	Release   Topic = "release"    // a release has failed
 	Job       Topic = "job"        // a job has failed
 	Snapshots Topic = "snapshots"  // a volume lacks the snapshots that it should have
@@ -29,7 +30,7 @@ const (
 
 // IsCondition reports whether the alerts of a topic last, and have an end.
 func (t Topic) IsCondition() bool {
-	return slices.Contains([]Topic{Outage, Snapshots, StuckShim, SickAgent, Certificate, Paused, AvoidedAgent, Clock}, t)
+	return slices.Contains([]Topic{Outage, CrashLoop, Snapshots, StuckShim, SickAgent, Certificate, Paused, AvoidedAgent, Clock}, t)
 }
 
 // Verdict says whether the subject of an Alert needs attention.

@@ -19,7 +19,7 @@ func Alerts(o ExternalState, failed services.FailedJobs) (all []webhooks.Alert) 
 	for i := range o.Services {
 		x := &o.Services[i]
 		if x.Kind == api.KindService {
-			all = append(all, x.judgeOutage())
+			all = append(all, x.judgeOutage(), x.judgeCrashLoop())
 		}
 		if x.FailedRun != nil {
 			all = append(all, x.judgeRun())
@@ -54,6 +54,20 @@ func (x *Service) judgeOutage() webhooks.Alert {
 		a.Verdict = webhooks.Unknown
 	default:
 		a.Title = x.Name + " is up again"
+	}
+	return a
+}
+
+func (x *Service) judgeCrashLoop() webhooks.Alert {
+	a := webhooks.Alert{Topic: webhooks.CrashLoop, Subject: x.Name, Verdict: webhooks.Unknown}
+	switch {
+	case x.CrashLoop != nil:
+		a.Verdict, a.Title, a.Cause, a.Next = webhooks.Bad, x.Name+" keeps crashing", x.CrashLoop.Cause, x.CrashLoop.Next
+		if x.Release != 0 {
+			a.Title += fmt.Sprint(" in release ", x.Release)
+		}
+	case x.Well || !x.ShouldRun:
+		a.Verdict, a.Title = webhooks.Good, x.Name+" has stopped crashing"
 	}
 	return a
 }

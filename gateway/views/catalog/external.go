@@ -38,13 +38,15 @@ type Service struct {
 	Reason    reasons.Code
 	Detail    string
 
-	Restarts     int       // as in that API
+	Release      uint64    // as in that API
+	Restarts     int       // likewise
 	NotListening bool      // a ready task does not listen on a published port
 	Well         bool      // it is healthy or has completed, or its last run has succeeded
 	Changed      time.Time // when its latest rollout began
 
 	ShouldRun, Serves bool                // it has desired replicas; and ready ones, and not all are in a crash loop
 	Outage            *services.Outage    // as in the API for services
+	CrashLoop         *services.CrashLoop // likewise
 	FailedRun         *services.FailedRun // likewise
 	FailedRelease     *services.Release   // of its project, with a Failure; only one of a project's services has it
 	Sites             []sites.Site        // those of its sites that have no valid certificate, or whose renewal fails

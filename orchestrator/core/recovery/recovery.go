@@ -1,6 +1,5 @@
 // Package recovery keeps the outage of one service from breaking those that depend on it. It decides whether a replica that fails its
-// health check is replaced (checks.go), and how long one waits for its dependencies after a reboot (reboot.go). It also says
-// whether a crash may be due to a server that the file does not name as a dependency (undeclared.go).
+// health check is replaced (checks.go), and how long one waits for its dependencies after a reboot (reboot.go).
 // docs/design/services.md#outages-of-dependencies gives the reasons.
 //
 //mezzo:pure package

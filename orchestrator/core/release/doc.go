@@ -2,7 +2,7 @@
 //
 // A release names one version of each service, and lists what its submission has changed. It replaces no task: the rollouts of
 // its services do that, and the release only watches them. It has succeeded when all of them have, and has failed with the first
-// that fails, however late.
+// that fails. A success is final.
 //
 //	release 1   web v1   worker v1   db v1                succeeded
 //	release 2   web v2   worker v2   db v1   cache v1     worker fails: web returns to v1, and cache is removed

@@ -42,8 +42,6 @@ func (h *history) progressOf(r *record, m *member) progress {
 	}
 	ours := s.Rollout.ID == m.Rollout || s.Rollout.ID == m.Rollout+1 && s.Rollout.WentBack() // A return gets the next ID.
 	switch {
-	case h.hasLostTrial(r, s): // A trial outlasts a scale and a restart.
-		return broken
 	case !ours && r.isOpenFor(s) && h.hasLeft(r, s):
 		return broken
 	case !ours:
@@ -54,15 +52,6 @@ func (h *history) progressOf(r *record, m *member) progress {
 		return underWay
 	}
 	return done
-}
-
-// hasLostTrial reports whether the version that a release gives to a service has failed after its rollout. s may be nil.
-func (h *history) hasLostTrial(r *record, s *state.Service) bool {
-	if !s.Exists() {
-		return false
-	}
-	tried := s.Version(s.Rollout.Version)
-	return tried != nil && tried.Trial.Lost && h.versionIn(r, s.Name).matches(tried)
 }
 
 // isOpenFor reports whether the release has changed a service, and has yet to succeed.
@@ -103,7 +92,7 @@ func (k *Keeper) Watch(s *state.Service) {
 		m.Rollout = s.Rollout.ID
 		h.save(r)
 	}
-	if r.Outcome != api.Succeeded || m != nil && h.progressOf(r, m) == broken {
+	if r.Outcome != api.Succeeded {
 		k.watched = append(k.watched, s)
 	}
 }
@@ -162,30 +151,23 @@ func (h *history) report(severity api.Severity, format string, args ...any) {
 }
 
 // span returns the releases that go back if a service fails, the newest first, and the one before them, which may be nil. They
-// reach to the release that has changed the service, and include those that never got a result. inTrial is set if the
-// failure is that of the version's trial.
-func (h *history) span(service string, inTrial bool) (undone []*record, base *record) {
+// reach to the release that has changed the service, and include those that never got a result.
+func (h *history) span(service string) (undone []*record, base *record) {
 	line, found := h.line(), false
 	for i, r := range line {
 		if found && r.Outcome != api.Superseded {
 			return line[:i], r
 		}
-		found = found || r.change(service) != nil && (!inTrial || h.beginsTrial(r, service))
+		found = found || r.change(service) != nil
 	}
 	return line, nil
-}
-
-// beginsTrial reports whether a release that has changed a service has changed more than the policies of a version on trial.
-func (h *history) beginsTrial(r *record, service string) bool {
-	before, after := h.version(service, r.change(service).Before), h.versionIn(r, service)
-	return before == nil || after == nil || after.Trial.ID == 0 || after.Trial.ID != before.Trial.ID
 }
 
 // fail records that the current release has failed because of a service, and goes back if that needs no person. It may
 // put both off for up to verdictWait.
 func (h *history) fail(s *state.Service, planner Planner) {
 	current := h.current()
-	undone, base := h.span(s.Name, h.hasLostTrial(current, s))
+	undone, base := h.span(s.Name)
 	if h.mayStopBlocking(undone, s) && !s.DueOrRequeue(s.Rollout.Failed.Add(verdictWait)) {
 		s.RequeueAt(h.store.Now.Add(time.Second))
 		return
@@ -196,7 +178,7 @@ func (h *history) fail(s *state.Service, planner Planner) {
 		f.Cause, f.Stays = "a user has rolled it back before the release had succeeded", "that user has chosen only one service"
 		f.Brief = f.Cause
 	}
-	f.Stays = cmp.Or(f.Stays, h.whyStay(s.Name, undone, base))
+	f.Stays = cmp.Or(f.Stays, h.whyStay(undone, base))
 	if f.Stays == "" {
 		way, err := h.undo(undone, base, fmt.Sprintf("release %d has failed because of %s", current.Number, s.Name))
 		if err == nil {
@@ -244,7 +226,7 @@ func lastTask(s *state.Service) (id string) {
 }
 
 // whyStay returns why only a person may undo some releases, or "".
-func (h *history) whyStay(service string, undone []*record, base *record) string {
+func (h *history) whyStay(undone []*record, base *record) string {
 	if base == nil {
 		return "there is no earlier release that has worked"
 	}
@@ -252,9 +234,6 @@ func (h *history) whyStay(service string, undone []*record, base *record) string
 		if why := h.whyIrreversible(r); why != "" {
 			return why
 		}
-	}
-	if r := laterWork(undone, service); r != nil {
-		return fmt.Sprintf("that would also undo release %d by %s, which has worked", r.Number, r.User)
 	}
 	current := h.current()
 	for i := range current.Members {
@@ -271,18 +250,4 @@ func (h *history) whyStay(service string, undone []*record, base *record) string
 		return fmt.Sprintf("release %d has failed too", base.Number)
 	}
 	return ""
-}
-
-// laterWork returns a release that has succeeded after the one that has broken a service, and is by another user, or nil.
-func laterWork(undone []*record, service string) *record {
-	var culprit *record
-	for _, r := range slices.Backward(undone) {
-		switch {
-		case culprit == nil && r.change(service) != nil:
-			culprit = r
-		case culprit != nil && r.Outcome == api.Succeeded && r.User != culprit.User:
-			return r
-		}
-	}
-	return nil
 }

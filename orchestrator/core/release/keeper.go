@@ -150,7 +150,7 @@ func (k *Keeper) Covers(s *state.Service) bool {
 		return false
 	}
 	m := h.current().member(s.Name)
-	return m != nil && m.Rollout != 0 && (m.Rollout == s.Rollout.ID || h.hasLostTrial(h.current(), s))
+	return m != nil && m.Rollout != 0 && m.Rollout == s.Rollout.ID
 }
 
 func (k *Keeper) ServiceDeleted(s *state.Service) {

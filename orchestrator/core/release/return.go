@@ -89,11 +89,8 @@ func (r *Return) Finish(user string) {
 		h.newest().Answered = h.newest().hasFailed()
 		h.save(h.newest())
 	}
-	for i := range r.to.Members { // A version that is still on trial can fail the release, but nothing that has happened so far.
-		m := &r.to.Members[i]
-		if v := h.version(m.Service, m.versionID); v == nil || v.Version == nil || h.progressOf(r.to, m) != done {
-			m.Rollout = 0
-		}
+	for i := range r.to.Members { // The release has succeeded, so it waits for no rollout.
+		r.to.Members[i].Rollout = 0
 	}
 	h.save(r.to)
 	h.store.SetRelease(h.project(), r.to.Number)
@@ -244,7 +241,7 @@ func (k *Keeper) ScaleBefore(s *state.Service) int {
 		return 0
 	}
 	h := k.projects[s.Project]
-	undone, _ := h.span(s.Name, s.Current.Trial.Lost)
+	undone, _ := h.span(s.Name)
 	return scalesBefore(undone)[s.Name]
 }
 
@@ -311,9 +308,8 @@ func (k *Keeper) InUse() (all []state.Granted) {
 			if m.Rollout == 0 || !s.Exists() || h.current().hasFailed() {
 				continue
 			}
-			counts := s.Rollout.ID == m.Rollout || s.Current.Trial.Running(h.store.Now)
-			if counts && rollout.MayFail(s) {
-				if span, _ := h.span(m.Service, true /* inTrial */); len(span) > len(undone) {
+			if s.Rollout.ID == m.Rollout && s.Rollout.InProgress() {
+				if span, _ := h.span(m.Service); len(span) > len(undone) {
 					undone = span
 				}
 			}

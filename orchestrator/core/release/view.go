@@ -36,6 +36,32 @@ func (k *Keeper) Describe(p *api.Project) {
 	if r := h.newest(); r.hasFailed() && !r.Answered {
 		p.FailedRelease = new(h.show(r))
 	}
+	for _, s := range p.Services {
+		if s.CrashLoop != nil {
+			s.CrashLoop.Next += h.rollbackAdvice(s)
+		}
+	}
+}
+
+// rollbackAdvice returns the clause that tells a user how to undo the release of a service that keeps crashing. It returns "" if
+// the service has no earlier version. If later releases have changed other services, the command leaves those alone.
+func (h *history) rollbackAdvice(s api.Service) string {
+	target := h.name + "/" + s.Name
+	switch earlier := h.store.Service(h.name, s.Name).Previous(); {
+	case s.Release == h.current().Number && h.previous() != nil:
+		target = fmt.Sprintf("%s --release %d", h.argument(), h.previous().Number)
+	case earlier == nil:
+		return ""
+	}
+	return fmt.Sprintf("; if release %d is the cause, run `mezzo rollback %s`", s.Release, target)
+}
+
+// argument returns the name of the project for a command line. A slash tells it from a service of the same name.
+func (h *history) argument() string {
+	if h.store.Service(h.name, h.name) != nil {
+		return h.name + "/"
+	}
+	return h.name
 }
 
 // DescribeVersions adds the source of its release to each version of a service, and marks those that have failed.
@@ -112,10 +138,7 @@ func (h *history) show(r *record) api.Release {
 		f.Next += ", which asks before it stops " + settingUp
 	}
 	if to := h.previous(); to != nil {
-		name := h.name
-		if h.store.Service(name, name) != nil { // The command would mean that service.
-			name += "/"
-		}
+		name := h.argument()
 		effect := "leaves data as it is"
 		if len(r.Consent) > 0 {
 			name, effect = name+" "+strings.Join(r.Consent, " "), "agrees to that change of data"
@@ -186,7 +209,7 @@ func (h *history) describeReturn() string {
 
 // describeMixture says which of the services that a failed release has changed run its versions.
 func (h *history) describeMixture(r *record) string {
-	undone, _ := h.span(r.Failure.Service, h.hasLostTrial(r, h.store.Service(h.name, r.Failure.Service)))
+	undone, _ := h.span(r.Failure.Service)
 	var ours, earlier, both, removed []string
 	for _, name := range sorted.Keys(changesOf(undone)) {
 		s := h.store.Service(h.name, name)

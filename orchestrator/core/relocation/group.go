@@ -250,10 +250,10 @@ func (g *group) whyBound(t *transfer.Transfer, n *state.Node) string {
 			return fmt.Sprintf("%s also writes to the host's path %s, which can't move; use a volume instead, or mount it read-only",
 				s.Title(), path)
 		}
-		for _, v := range append(s.Launchable(), s.Fallback()) { // Only a move is refused: in a recovery, the path is lost anyway.
+		for _, v := range s.Launchable() { // Only a move is refused: in a recovery, the path is lost anyway.
 			if path := writtenPath(v); path != "" && t.Kind == api.Move {
 				return fmt.Sprintf("%s may still start a task that writes to the host's path %s; "+
-					"that ends ten minutes after its update has succeeded", s.Title(), path)
+					"that ends when its update has succeeded", s.Title(), path)
 			}
 		}
 	}

@@ -2,10 +2,10 @@ package replicas
 
 import (
 	"cmp"
+	"time"
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/restart"
-	"mezzo/orchestrator/core/rollout"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -47,9 +47,6 @@ func applyRestartPolicy(t *state.Task, end restart.End) {
 	if t.Shim != "" { // The shim has ended the task, which says nothing about its version.
 		return
 	}
-	if d.Crash {
-		rollout.TaskCrashed(t, end)
-	}
 	if d.FailsVersion && t.Version.IsCurrent() {
 		r.FailedIn = sl.Service.Rollout.ID
 	}
@@ -62,17 +59,31 @@ func applyRestartPolicy(t *state.Task, end restart.End) {
 //	tasks run for 20 s, 20 s, 20 s, …     probation 40 s, which never ends: "failing" from the second crash on
 //	tasks run for 1 s, 1 s, and on        probation 5 s (Update.Monitor): "healthy" 5 s after the third start
 
+// A replica whose tasks outlast restart.GoodRun is in a crash loop too, once slowCrashes of them in a row have each crashed within
+// slowRun. Its probation then lasts slowRun.
+const (
+	slowCrashes = 3
+	slowRun     = 5 * time.Minute
+)
+
 // beginProbation records that t has crashed.
 func beginProbation(sl *state.Slot, t *state.Task) {
 	r, life := sl.Edit(), t.Lifetime()
-	if life >= restart.GoodRun {
-		life = 0
-	}
 	if r.Probation == 0 {
 		r.Crashes = 0
 	}
 	r.Crashes++
+	r.SlowCrashes++
+	if life < restart.GoodRun || life >= slowRun {
+		r.SlowCrashes = 0
+	}
+	if life >= restart.GoodRun {
+		life = 0
+	}
 	r.Probation = min(max(2*life, sl.Service.Current.Spec.Update.Monitor.D()), restart.GoodRun)
+	if r.SlowCrashes >= slowCrashes {
+		r.Crashes, r.Probation = r.SlowCrashes, slowRun
+	}
 }
 
 // endProbation ends the slot's probation if its current task has been ready for long enough.

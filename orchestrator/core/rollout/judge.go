@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/readable"
 	"mezzo/orchestrator/core/edits"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
@@ -17,7 +18,7 @@ import (
 const startFailures = 5
 
 // Judge ends the rollout of a service that is not a job, if its Counts show that it has succeeded or failed. A rollout that has
-// failed can still succeed, and one that has succeeded can still fail in the trial of its version.
+// failed can still succeed, but one that has succeeded never fails.
 func Judge(s *state.Service, reporter *status.Reporter) {
 	r, n := &s.Rollout, &s.Counts
 	reporter.PauseDeadline(s)
@@ -42,7 +43,6 @@ func Judge(s *state.Service, reporter *status.Reporter) {
 	default:
 		failUpdate(s, fmt.Sprintf("no progress for %s; %s", r.Policy.Deadline, reporter.Explain(s)))
 	}
-	judgeTrial(s)
 }
 
 // MustStop reports whether so many replicas have failed that the update must give no more turns.
@@ -58,8 +58,6 @@ func tooManyFailed(s *state.Service) bool {
 func complete(s *state.Service) bool {
 	n := &s.Counts
 	switch {
-	case mayStillCrash(s):
-		return false
 	case n.Slots == 0:
 		return !s.Current.Spec.Global
 	case n.Proven == 0:
@@ -144,4 +142,11 @@ func failUpdate(s *state.Service, why string) {
 		rollBack(s, why)
 	}
 	s.MarkDirty()
+}
+
+// markFailed records why the version of a rollout has failed. One that has worked before is not to blame.
+func markFailed(s *state.Service, why string) {
+	if r := &s.Rollout; r.Phase == state.Progressing && r.Trigger != state.Scale && !s.Current.Good {
+		s.Current.Edit().Failure = readable.Cut(why, state.MaxMessageBytes)
+	}
 }

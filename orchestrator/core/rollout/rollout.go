@@ -49,9 +49,7 @@ func Undo(s *state.Service, v *state.Version, release uint64) {
 		s.Current.Edit().Good = false
 	}
 	s.Edit().StableNumber = v.Number
-	trial := v.Trial // No user has chosen the version, so it can still fail.
 	Revert(s, v, release)
-	v.Edit().Trial = trial
 }
 
 // ExtendReturn opens a finished return to the stable version again, so that it waits for further replicas. A new rollout for them
@@ -61,11 +59,6 @@ func ExtendReturn(s *state.Service) {
 		r := &s.Edit().Rollout
 		r.Phase, r.Progress, r.Ended = state.RollingBack, s.Store.Now, time.Time{}
 	}
-}
-
-// MayFail reports whether the current version of a service can still fail, in its rollout or in its trial.
-func MayFail(s *state.Service) bool {
-	return s.Rollout.InProgress() || s.Current.Trial.Running(s.Store.Now)
 }
 
 func begin(s *state.Service, v *state.Version, policy spec.Update, trigger state.Trigger, release uint64) {
@@ -88,9 +81,6 @@ func begin(s *state.Service, v *state.Version, policy spec.Update, trigger state
 	}
 	s.SetCurrent(v)
 	s.NotePublished()
-	if trigger == state.Revert || trigger == state.Deploy && v.Trial.Lost { // A user has chosen it, and knows how it did.
-		v.Edit().Trial = state.Trial{}
-	}
 	if trigger != state.Scale {
 		s.Report(api.RolloutEvent, "%s begins", title(&r.Rollout))
 	}
@@ -227,14 +217,10 @@ func markStable(s *state.Service) {
 	if s.Current.IsPlaceholder() {
 		return
 	}
-	beginTrial(s)
 	s.Edit().StableNumber = s.CurrentNumber
 	s.TrimAhead()
 	v := s.Current.Edit()
 	v.Good, v.Failure = true, ""
-	if v.Trial.Lost { // It has recovered.
-		v.Trial = state.Trial{}
-	}
 }
 
 // Succeed makes the current version the stable one, and ends the rollout or its rollback.

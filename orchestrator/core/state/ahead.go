@@ -63,19 +63,14 @@ func (sl *Slot) NoteLaunch(t *Task) {
 	}
 }
 
-// mayBeAhead reports whether a replica that last launched the given version number is ahead, or would be if the
-// stable version failed its running trial. It is false for a version newer than the current one, because the
-// service has rolled back from that version.
+// mayBeAhead reports whether a replica that last launched the given version number is ahead. It is false for a version
+// newer than the current one, because the service has rolled back from that version.
 func (s *Service) mayBeAhead(launched uint64) bool {
-	earliest := s.StableNumber
-	if stable := s.Stable(); stable != nil && stable.Trial.Running(s.Store.Now) {
-		earliest = cmp.Or(stable.Trial.Fallback, earliest)
-	}
-	return earliest < launched && launched <= s.CurrentNumber
+	return s.StableNumber < launched && launched <= s.CurrentNumber
 }
 
 // saveAhead copies the latest launch of a slot that is about to be retired to ServiceRecord.Ahead. It does so only
-// if the replica may have written data, and is ahead or may yet turn out to be.
+// if the replica may have written data, and is ahead.
 func (sl *Slot) saveAhead() {
 	s := sl.Service
 	if sl.Retired || s.Removed || s.StableNumber == 0 || !s.mayBeAhead(sl.Launched) {

@@ -48,9 +48,6 @@ func (s *Service) resume() {
 	longestBackoff := restart.Backoff(math.MaxInt8, 0)
 	for _, v := range s.Versions {
 		longestBackoff = max(longestBackoff, v.Spec.Restart.Delay.D())
-		if mustSave(clock.Resume(now, &v.Trial.Began)) {
-			v.Edit()
-		}
 	}
 	for _, r := range s.Runs {
 		r.resumed = r.Started
@@ -64,7 +61,7 @@ func (s *Service) resume() {
 		for _, t := range sl.Tasks {
 			replaced = clock.Resume(now, &t.Launched, &t.Running, &t.Ready, &t.Ended, &t.Orphaned, &t.Fenced, &t.Misbound) || replaced
 		}
-		replaced = clock.Resume(now, &sl.Strikes.First, &sl.Interruption.At) || replaced
+		replaced = clock.Resume(now, &sl.Interruption.At) || replaced
 		if mustSave(replaced, clock.ResumeDeadline(now, &sl.NotBefore, longestBackoff)) {
 			sl.Edit()
 		}

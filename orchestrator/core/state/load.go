@@ -44,6 +44,7 @@ func (st *Store) Load(records map[string][]byte) error {
 	})
 	if err == nil {
 		st.noteEarlierMigrations()
+		st.convertTrials(records)
 	}
 	return err
 }

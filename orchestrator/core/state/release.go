@@ -64,9 +64,9 @@ func (v *Version) Release() uint64 {
 func (v *Version) InferRelease(number uint64) { v.inferred = cmp.Or(v.inferred, number) }
 
 // RestoreVersion adds a version from the record r, which comes from an earlier, deleted service of the same name.
-// The version gets a new number and Template, and no trial, but keeps its author and grant.
+// The version gets a new number and Template, but keeps its author and grant.
 func (s *Service) RestoreVersion(r VersionRecord) *Version {
-	r.Number, r.Trial = s.LastVersion+1, Trial{}
+	r.Number = s.LastVersion + 1
 	v := s.addVersion(r, spec.Patterns{})
 	v.Family = v.Template
 	return v

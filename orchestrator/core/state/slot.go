@@ -53,8 +53,8 @@ type SlotRecord struct {
 	Probation time.Duration `json:"probation,omitempty"`
 	// Crashes counts the crashes since the probation began, or since a user asked for a retry.
 	Crashes int `json:"crashes,omitempty"`
-	// Strikes counts the replica's crashes during the Trial of a version.
-	Strikes Strikes `json:"strikes,omitzero"`
+	// SlowCrashes counts the tasks in a row that have crashed after a few minutes, which is too late for an ordinary probation.
+	SlowCrashes int `json:"slow_crashes,omitempty"`
 
 	// Ran records the outcome of each command that a rollback must not repeat, keyed by Version.command. The
 	// outcome is InProgress if the scheduler stopped the task before it finished. See oneshot.go.
@@ -75,14 +75,6 @@ type SlotRecord struct {
 	Launched uint64 `json:"launched,omitempty"`
 	// Disk is the ID of Agent's disk at the slot's latest launch. See ahead.go.
 	Disk string `json:"disk,omitempty"`
-}
-
-// Strikes counts the crashes of one replica during one Trial.
-type Strikes struct {
-	Trial  uint64    `json:"trial"` // the Trial.ID to which the other fields refer
-	Count  int       `json:"count"`
-	First  time.Time `json:"first"`            // when the first crash happened
-	Looped bool      `json:"looped,omitempty"` // the crashes amount to a crash loop
 }
 
 // Interruption records on which agent and when a slot lost its task. See package recovery.
@@ -139,11 +131,10 @@ func (sl *Slot) deleteRecord() {
 
 // MayChange reports whether the slot should run the current version rather than an earlier one. That is always so
 // unless the rollout is held (see Phase.Held). In a held rollout, it is so only for the slots that have already had
-// their turn. If the rollout is paused because the version failed its Trial, the rollout had finished before, so
-// all slots count as having had their turn.
+// their turn.
 func (sl *Slot) MayChange() bool {
 	s := sl.Service
-	return !s.Rollout.Held() || sl.Turn == s.Rollout.ID || s.Rollout.Phase == Paused && s.Current.Trial.Lost
+	return !s.Rollout.Held() || sl.Turn == s.Rollout.ID
 }
 
 // Retire marks the slot as no longer wanted, stops its tasks, and cancels its wait for an offer and its image pull.
@@ -197,7 +188,7 @@ func (s *Service) SweepSlots() {
 // would derive the same values.
 func (sl *Slot) FollowTemplate(template string, done api.Outcome) {
 	sl.Template, sl.Done = template, done
-	sl.Failures, sl.NotBefore, sl.Probation = 0, time.Time{}, 0
+	sl.Failures, sl.NotBefore, sl.Probation, sl.SlowCrashes = 0, time.Time{}, 0, 0
 }
 
 // BackOff delays the slot's next task by restart.Backoff(failures, first).
@@ -227,7 +218,7 @@ func (sl *Slot) NoteLaunchWorked() {
 func (sl *Slot) Retry() {
 	if sl.Done == api.GaveUp || sl.Done == "" && sl.Failures > 0 {
 		r := sl.Edit()
-		r.Failures, r.Crashes, r.NotBefore, r.Done = 0, 0, time.Time{}, ""
+		r.Failures, r.Crashes, r.SlowCrashes, r.NotBefore, r.Done = 0, 0, 0, time.Time{}, ""
 	}
 }
 

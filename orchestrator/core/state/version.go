@@ -41,11 +41,9 @@ type VersionRecord struct {
 	// change from one to the other. It is empty for a placeholder.
 	Family   string          `json:"family,omitempty"`
 	SpecJSON json.RawMessage `json:"spec"`
-	Good     bool            `json:"good,omitempty"` // it has been the stable version; cleared if its Trial or its release fails
-	// Failure explains why the version failed, in a rollout or in its Trial. It is cleared if the version later
-	// becomes the stable one.
+	Good     bool            `json:"good,omitempty"` // it has been the stable version; cleared if its release fails
+	// Failure explains why the version failed in a rollout. It is cleared if the version later becomes the stable one.
 	Failure string `json:"failure,omitempty"`
-	Trial   Trial  `json:"trial,omitzero"`
 	// Served lists the TCP ports in the container on which all ready tasks of the version listened the last time
 	// that it had ready tasks. See PortsToAwait.
 	Served labels.PortList `json:"served,omitempty"`
@@ -55,8 +53,8 @@ type VersionRecord struct {
 	// Answered lists the routes for whose host names an old replica answered a request for "/" without a server error, or stayed
 	// silent, just before this version was created. The new replicas of its update must answer without one. See AnswersToAwait.
 	Answered sites.RouteList `json:"answered,omitempty"`
-	// MinRun is set if the version replaces a program that kept running, such as a worker. During the update and the
-	// Trial, a task that exits with 0 before it has run for so long has failed, and has not completed.
+	// MinRun is set if the version replaces a program that kept running, such as a worker. During the update,
+	// a task that exits with 0 before it has run for so long has failed, and has not completed.
 	MinRun time.Duration `json:"min_run,omitempty"`
 	// Digest is the digest of the image, if the spec names the image by a tag. It is empty until the digest is
 	// known; see image.go.
@@ -82,25 +80,6 @@ type VersionRecord struct {
 	// never launched. See package adoption.
 	StandsFor string `json:"stands_for,omitempty"`
 }
-
-// Trial is the period after a successful rollout during which the version still fails if its replicas crash in a
-// loop. See package rollout.
-type Trial struct {
-	ID       uint64    `json:"id"`                 // the ID of the rollout after which the trial began
-	Began    time.Time `json:"began"`              // zero if the version has no trial
-	Fallback uint64    `json:"fallback,omitempty"` // the number of the previous stable version, or 0
-	// Lost is set if the version failed during the trial and no user has retried it. The version then counts as
-	// failed until each of its tasks has stayed ready for the duration Steady.
-	Lost   bool          `json:"lost,omitempty"`
-	Steady time.Duration `json:"steady,omitempty"`
-}
-
-// TrialTime is how long a Trial lasts.
-const TrialTime = 10 * time.Minute
-
-// Running reports whether the trial is in progress: less than TrialTime has passed, and the version has not failed
-// it.
-func (t Trial) Running(now time.Time) bool { return !t.Lost && now.Before(t.Began.Add(TrialTime)) }
 
 // Version is one spec of a service, with what the scheduler has learned from running it. A service numbers its
 // versions in the order of their creation. Those numbers are internal: messages name releases instead.
@@ -240,19 +219,9 @@ func (v *Version) IsPlaceholder() bool { return v.StandsFor != "" }
 func (v *Version) IsCurrent() bool { return v.Template == v.service.Current.Template }
 
 // MayLaunch reports whether the scheduler may launch tasks of the version without a further request from a user: it
-// is the current version, the stable version, or one for which MayRestart is true. It leaves out Service.Fallback,
-// which is launched only if a trial is lost.
+// is the current version, the stable version, or one for which MayRestart is true.
 func (v *Version) MayLaunch() bool {
 	return v == v.service.Current || v.Number == v.service.StableNumber || v.MayRestart()
-}
-
-// Fallback returns the version to which the service would roll back if the stable version failed its trial. It
-// returns nil if no trial is running or there is no such version.
-func (s *Service) Fallback() *Version {
-	if stable := s.Stable(); stable != nil && stable.Trial.Running(s.Store.Now) {
-		return s.Version(stable.Trial.Fallback)
-	}
-	return nil
 }
 
 // Launchable returns the versions for which MayLaunch is true.
@@ -387,9 +356,8 @@ func (s *Service) TrimVersions() {
 	if s.OneOff != nil {
 		extra = len(s.Versions) - 1
 	}
-	fallback := s.Fallback()
 	s.Versions = slices.DeleteFunc(s.Versions, func(v *Version) bool {
-		mayReturn := v == fallback || extra > 0 && s.Store.Releases.Needs(v)
+		mayReturn := extra > 0 && s.Store.Releases.Needs(v)
 		if extra <= 0 || v.InUse() || v.hasActiveRun() || mayReturn {
 			return false
 		}

@@ -63,6 +63,15 @@ func (rep *Reporter) explainOutage(s *state.Service) (cause, next string) {
 	return "it has no task", ""
 }
 
+// showCrashLoop returns api.Service.CrashLoop. Package release adds the command for a rollback.
+func showCrashLoop(s *state.Service) *api.CrashLoop {
+	last := lastEnded(s, func(sl *state.Slot) bool { return InCrashLoop(sl) && sl.Crashes > 1 })
+	if last == nil || !s.Current.Good {
+		return nil
+	}
+	return &api.CrashLoop{Cause: endText(last), Next: nextAfter(last, "run `mezzo logs --previous "+s.Title()+"`")}
+}
+
 func anyFailure(sl *state.Slot) bool { return sl.Failures > 0 || sl.Done == api.GaveUp }
 
 // lastEnded returns the task that has ended last in the selected slots, or nil.

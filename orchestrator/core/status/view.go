@@ -65,7 +65,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 		out.Size.CPUs = s.Store.Cluster.LeastCharge(v.Needs(s.Size(v))).Get("cpus").Float()
 	}
 	hasFailed := out.State == api.Failed || out.State == api.IsDown
-	if out.Message == "" && (r.IsPaused() || hasFailed || v.Trial.Lost || failedWithOldFiles(s)) {
+	if out.Message == "" && (r.IsPaused() || hasFailed || failedWithOldFiles(s)) {
 		out.Message = r.Message
 	}
 	if out.Message == "" {
@@ -101,7 +101,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 	out.Ports = ShowPorts(v.Spec.Task.Ports)
 	out.StaleMounts = edits.Show(s)
 	out.LastOutcome = lastOutcome(s)
-	out.Outage, out.FailedRun = rep.showOutage(s), showFailedRun(s)
+	out.Outage, out.CrashLoop, out.FailedRun = rep.showOutage(s), showCrashLoop(s), showFailedRun(s)
 	for _, sl := range s.Slots {
 		if sl.Last != nil && !sl.Retired {
 			out.Tasks = append(out.Tasks, showRecord(s, sl.Last, sl.Number, sl.Restarts))

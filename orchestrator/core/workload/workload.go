@@ -228,8 +228,7 @@ func shouldHaveKeptRunning(t *state.Task) bool {
 	if restart.PolicyOf(t.Spec()) != restart.OnFailure || !t.Version.IsCurrent() || s.LastCompleted != "" {
 		return false
 	}
-	isJudged := !s.Current.Good || s.Current.Trial.Running(now)
-	return isJudged && now.Sub(cmp.Or(t.Running, now)) < s.Current.MinRun
+	return !s.Current.Good && now.Sub(cmp.Or(t.Running, now)) < s.Current.MinRun
 }
 
 // Autoscale implements resize.Autoscaler. It does nothing unless the kind is one too.

@@ -36,7 +36,7 @@ type badRelease struct {
 	override string // the services of a further Compose file
 	cause    string // a pattern for the report
 	serves   bool   // the new site gets requests for a while
-	late     bool   // it fails only after `mezzo up` has returned
+	late     bool   // it crashes only after `mezzo up` has returned
 }
 
 // badReleases returns the releases. The late one crashes whenever it can connect to the address alarm.
@@ -67,7 +67,7 @@ func badReleases(alarm string) []badRelease {
 		{name: "migration", override: web(serve, "") + `, migrate: {command: [sh, -c, "exit 4"]}`, cause: "exited with status 4"},
 		{name: "one-of-two", override: web(serve, "") + `, worker: {command: [sh, -c, "exit 5"]}`, cause: "exited with status 5", serves: true},
 		{
-			name: "late-loop", cause: "crashed in a loop .*exited with status 6", serves: true, late: true,
+			name: "late-loop", cause: "(?s)exited with code 6.*mezzo rollback late-loop --release 1", serves: true, late: true,
 			override: web("httpd -h /; until wget -qO- http://"+alarm+"; do sleep 1; done; sleep 3; exit 6", ""),
 		},
 	}
@@ -119,11 +119,12 @@ func TestBadReleases(t *testing.T) {
 			if succeeded := results[i].Wait() == 0; succeeded != r.late {
 				t.Errorf("%s: `mezzo up` has exited with %d:\n%s", r.name, results[i].Wait(), report)
 			}
-			if r.late {
-				c.Until(r.name+" has failed", func() bool {
-					report = c.Mezzo("services", "events", r.name+"/web")
-					return strings.Contains(report, "release 2 failed")
+			if r.late { // A success is final, so only a user rolls it back.
+				c.Until(r.name+" is in a crash loop", func() bool {
+					report = c.Mezzo("services", r.name, "-o", "json")
+					return strings.Contains(report, "crash_loop")
 				})
+				shell.Succeeds("mezzo rollback " + r.name + " --release 1")
 			}
 			n.Expect("the report on "+r.name, report, r.cause)
 			if line := healthyWithFault.FindString(report); line != "" {
