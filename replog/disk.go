@@ -16,6 +16,9 @@ import (
 // kindState is the kind of the record that holds paxos.State. Entries use their paxos.Kind.
 const kindState = wal.FirstState
 
+// kindLineage is the kind of the record that holds State.Lineage. A log without one has the empty lineage.
+const kindLineage = kindState + 4
+
 // stateVersion is the first byte of the state record.
 const stateVersion = 1
 
@@ -63,9 +66,15 @@ func StateOf(r *wal.Report) (paxos.State, error) {
 		return paxos.State{}, nil
 	}
 	s, err := parseState(record.Payload)
+	if err != nil {
+		return s, err
+	}
 	s.Doubt = r.Lost
 	s.Promised = max(s.Promised, paxos.Ballot(r.Ballot))
-	return s, err
+	if s.Lineage, err = paxos.ParseLineage(r.State[kindLineage].Payload); err != nil {
+		return s, fmt.Errorf("%w: %w", err, errs.Corrupt)
+	}
+	return s, nil
 }
 
 func entryOf(r wal.Record) paxos.Entry {
@@ -78,6 +87,9 @@ func records(r *paxos.Ready) []wal.Record {
 	all := make([]wal.Record, 0, len(r.Entries)+1)
 	if r.State != nil {
 		all = append(all, wal.Record{Kind: kindState, Ballot: uint64(r.State.Promised), Payload: encodeState(*r.State)})
+	}
+	if r.NewLineage {
+		all = append(all, wal.Record{Kind: kindLineage, Payload: []byte(r.State.Lineage)})
 	}
 	for _, e := range r.Entries {
 		all = append(all, wal.Record{Kind: uint8(e.Kind), Position: e.Position, Ballot: uint64(e.Ballot), Payload: e.Data})

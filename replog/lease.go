@@ -54,27 +54,27 @@ func checkTick(first *api.Message, own time.Duration) error {
 	return nil
 }
 
-// tickConflict is the refusal of a replica with another tick. It expires, because this replica does not always learn
+// conflict is the refusal of a replica with another tick or lineage. It expires, because this replica does not always learn
 // that the other one was corrected: followers send each other nothing.
-type tickConflict struct {
+type conflict struct {
 	text  string
 	until time.Time
 }
 
 // problem returns the text for Status, or "".
-func (c tickConflict) problem() string {
+func (c conflict) problem() string {
 	if time.Now().After(c.until) {
 		return ""
 	}
 	return c.text
 }
 
-// reportTick shows a refusal in Status for conflictTime, and logs the first of a series.
-func (lp *loop) reportTick(text string) {
-	if lp.otherTick.problem() == "" {
+// reportConflict shows a refusal in Status for conflictTime, and logs the first of a series.
+func (lp *loop) reportConflict(text string) {
+	if lp.conflict.problem() == "" {
 		lp.log.deps.Log.Error("refused a replica that can't work together with this one", "reason", text)
 	}
-	lp.otherTick = tickConflict{text, time.Now().Add(conflictTime)}
+	lp.conflict = conflict{text, time.Now().Add(conflictTime)}
 }
 
 // kindTick is the kind of the WAL record with the tick of the replica's last start, in nanoseconds. A replica that has

@@ -272,7 +272,7 @@ func (l *Log) Status(ctx context.Context) (*api.StatusReply, error) {
 		r.Promised = uint64(s.Promised)
 		r.Begin = s.Begin
 		r.Chosen = s.Chosen
-		r.Problem = cmp.Or(lp.problem, lp.otherTick.problem(), l.wal.damage.problem())
+		r.Problem = cmp.Or(lp.problem, lp.conflict.problem(), l.wal.damage.problem())
 		r.Quorum, r.Since = uint64(s.Members.Quorum()), s.Members.Since
 		progress := lp.core.Progress() // by address, how far each replica knows the log to be chosen
 		for _, m := range s.Members.Members {

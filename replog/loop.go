@@ -36,7 +36,7 @@ type loop struct {
 	fetchSlots chan struct{}    // semaphore that limits concurrent answers to Fetch
 	reported   map[string]bool  // texts that reportProblem has already logged
 	problem    string           // the latest disk or peer problem; shown by Status
-	otherTick  tickConflict     // the latest replica that was refused for its tick; shown by Status
+	conflict   conflict         // the latest replica that was refused for its tick or its lineage; shown by Status
 	candidates candidates       // the replicas that may get a vote
 	// membersSince identifies the membership from which updatePeers last computed the target number of voters.
 	membersSince uint64
@@ -229,6 +229,9 @@ func (lp *loop) processReady(ctx context.Context) {
 		for _, m := range r.Refused {
 			lp.reportRefused(m)
 		}
+		for _, addr := range r.Parted {
+			lp.reportConflict(fmt.Sprintf(partedProblem, addr))
+		}
 		lp.post(ctx, r.Send)
 		for _, m := range r.Serve {
 			lp.serve(m)
@@ -262,6 +265,11 @@ func (lp *loop) peerAt(ctx context.Context, addr string) *peer {
 	}
 	return p
 }
+
+// partedProblem is the same on both sides, because neither knows which log the operator wants to keep.
+const partedProblem = "this log and the one at %q have different changes, because a majority of the masters went back to old disks. " +
+	"To keep the changes since that restore, stop each master that was not restored, and remove the directory log in its work_dir. " +
+	"To keep the changes before it instead, stop all masters, and run `mezzo admin replog recover` on one that was not restored"
 
 // reportRefused explains to the operator why a replica can't work together with this one.
 func (lp *loop) reportRefused(m paxos.Message) {

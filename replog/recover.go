@@ -65,7 +65,7 @@ func Recover(dir string, acceptLoss bool) (r Recovered, err error) {
 			len(state.Members.Members), state.Members.Quorum(), errs.Conflict)
 	}
 	time.Sleep(leaseOf(lastTick(report))) // an old leader may still rely on a lease that this replica granted before it was stopped
-	batch := records(&paxos.Ready{State: &recovery.State, Entries: recovery.Entries})
+	batch := records(&paxos.Ready{State: &recovery.State, Entries: recovery.Entries, NewLineage: true})
 	if err := w.Append(batch, true /* sync */, func(err error) { errc <- err }); err != nil {
 		return Recovered{}, err
 	}

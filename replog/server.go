@@ -61,7 +61,7 @@ func (s *server) admit(ctx context.Context, first *api.Message) error {
 		return err
 	}
 	if err := checkTick(first, s.l.cfg.Tick); err != nil {
-		_ = s.l.do(ctx, func(lp *loop) { lp.reportTick(errs.Text(err)) })
+		_ = s.l.do(ctx, func(lp *loop) { lp.reportConflict(errs.Text(err)) })
 		return err
 	}
 	return nil

@@ -13,7 +13,7 @@ func encode(m paxos.Message) *api.Message {
 	p := &api.Message{
 		Type: uint32(m.Type), From: m.From[:], Addr: m.Addr, Ensemble: m.Ensemble[:], Chosen: m.Chosen, Ballot: uint64(m.Ballot),
 		Low: m.Low, High: m.High, Begin: m.Begin, Stamp: m.Stamp, Voters: uint32(m.Voters), Gap: m.Gap, Doubt: m.Doubt,
-		Leeway: m.Leeway,
+		Leeway: m.Leeway, Lineage: []byte(m.Lineage),
 	}
 	for _, e := range m.Entries {
 		p.Entries = append(p.Entries, &api.Entry{Position: e.Position, Ballot: uint64(e.Ballot), Kind: uint32(e.Kind), Data: e.Data})
@@ -52,11 +52,13 @@ func decode(p *api.Message) (paxos.Message, error) {
 			Position: e.GetPosition(), Ballot: paxos.Ballot(e.GetBallot()), Kind: paxos.Kind(e.GetKind()), Data: e.GetData(),
 		})
 	}
-	if b := p.GetMembers(); len(b) > 0 {
-		var err error
-		if m.Members, err = paxos.ParseMembership(b); err != nil {
-			return paxos.Message{}, fmt.Errorf("message of %q: %w: %w", m.Addr, err, errs.Invalid)
-		}
+	var err error
+	m.Lineage, err = paxos.ParseLineage(p.GetLineage())
+	if b := p.GetMembers(); err == nil && len(b) > 0 {
+		m.Members, err = paxos.ParseMembership(b)
+	}
+	if err != nil {
+		return paxos.Message{}, fmt.Errorf("message of %q: %w: %w", m.Addr, err, errs.Invalid)
 	}
 	return m, nil
 }

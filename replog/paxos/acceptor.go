@@ -63,6 +63,7 @@ func (c *Core) handleAccept(m Message) {
 	if m.Ballot > c.state.Promised {
 		c.raisePromise(m.Ballot)
 	}
+	c.adoptLineage(m)
 	// c.run is the contiguous range of positions received from one leader. A new ballot starts an
 	// empty run.
 	if c.run.ballot != m.Ballot {
@@ -163,6 +164,8 @@ func (s *entrySet) remove(position uint64) {
 }
 
 // sorted returns the entries ordered by position.
-func (s *entrySet) sorted() []Entry {
-	return slices.SortedFunc(maps.Values(s.entries), func(a, b Entry) int { return cmp.Compare(a.Position, b.Position) })
+func (s *entrySet) sorted() []Entry { return byPosition(s.entries) }
+
+func byPosition(entries map[uint64]Entry) []Entry {
+	return slices.SortedFunc(maps.Values(entries), func(a, b Entry) int { return cmp.Compare(a.Position, b.Position) })
 }

@@ -20,7 +20,11 @@ func (c *Core) apply(e Entry) {
 			m.Since = e.Position
 			c.adopt(m)
 		}
-	case Nop, Data: // the log's readers apply these
+	case Nop:
+		if s := sealOf(e); s != "" {
+			c.setLineage(c.state.Lineage.with(s))
+		}
+	case Data: // the log's readers apply these
 	}
 }
 
@@ -75,6 +79,9 @@ func (c *Core) handleChosen(m Message) {
 			}
 		}
 		c.state.Begin, c.state.Chosen, c.unsaved = m.Begin, m.Begin, true
+		if c.state.Lineage.end() <= m.Begin { // the skipped entries may contain seals
+			c.setLineage(m.Lineage)
+		}
 		// The skipped entries may have changed the voters, so take the sender's membership.
 		if m.Members.check() == nil && len(m.Members.Members) > 0 {
 			c.adopt(m.Members)

@@ -185,7 +185,7 @@ func New(cfg Config, state State, entries []Entry) (*Core, error) {
 		return nil, err
 	}
 	c := &Core{
-		cfg: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, cfg.Seed)), state: state, accepted: newEntrySet(),
+		cfg: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, cfg.Seed)), state: state, savedChosen: state.Chosen, accepted: newEntrySet(),
 		emptyPeers: map[string]emptyPeer{}, foreignPeers: map[string]uint64{},
 	}
 	for _, e := range entries {
@@ -226,6 +226,9 @@ func (c *Core) Tick(now uint64) {
 		c.bootstrap()
 	}
 	c.sayHello()
+	if c.now%staleTicks == 0 {
+		c.saveChosen()
+	}
 	if c.deferredPreVote.addr != "" && c.now >= c.patienceEnd() {
 		c.send(c.deferredPreVote.addr, Message{Type: PreVoteOK, Ballot: c.deferredPreVote.ballot, Doubt: c.doubt.nonce})
 		c.deferredPreVote = candidacy{}
@@ -256,6 +259,10 @@ func (c *Core) Step(m Message) {
 		return
 	}
 	if c.replaced {
+		return
+	}
+	if m.Ensemble == c.state.Ensemble && c.hasParted(m) {
+		c.out.Parted = append(c.out.Parted, m.Addr)
 		return
 	}
 	switch m.Type {
@@ -309,6 +316,12 @@ func (c *Core) Ready() Ready {
 	}
 	r.Chosen, r.Begin = c.state.Chosen, c.state.Begin
 	return r
+}
+
+// saveChosen lets the disk catch up with what this replica knows to be chosen, so that it still notices after a restart if the
+// others have lost those entries.
+func (c *Core) saveChosen() {
+	c.unsaved = c.unsaved || c.state.Chosen > c.savedChosen && !c.alone()
 }
 
 // Contend sets whether this replica should try to lead. With false it withdraws from an election, so
@@ -397,13 +410,14 @@ func (c *Core) sendAfterSave(to string, m Message) {
 // Post queues a message that the shell has built and passed through WithHeader: the answer to a Fetch.
 func (c *Core) Post(m Message) { c.out.Send = append(c.out.Send, m) }
 
-// WithHeader returns m with the header fields filled in: sender, receiver, ensemble and Chosen.
+// WithHeader returns m with the header fields filled in: sender, receiver, ensemble, Chosen and Lineage.
 func (c *Core) WithHeader(to string, m Message) Message {
 	m.From = c.cfg.ID
 	m.Addr = c.cfg.Addr
 	m.To = to
 	m.Ensemble = c.state.Ensemble
 	m.Chosen = c.state.Chosen
+	m.Lineage = c.state.Lineage
 	return m
 }
 

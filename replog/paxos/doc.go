@@ -72,7 +72,7 @@
 //	c → b      Accepted 2.2  [1,2)    x is chosen at 2.2 as well; b's term begins at position 2
 //	a → b      Accept 1.1    2:y      a continues, as if nothing had happened
 //	b → a      Nack 2.2               a's term is over, and the result of appending y is unknown
-//	b → a, c   Accept 2.2    2:z      here b decides that position 2 is z, and y is gone
+//	b → a, c   Accept 2.2    2:seal   b's own entries begin with the seal of its term, and y is gone
 //
 // # Leases
 //
@@ -118,6 +118,12 @@
 // A replica whose disk has lost its last writes is in doubt. It accepts entries, but until it has
 // caught up, its promise does not show that nothing else was chosen. See doubt.go.
 //
+// # Restored disks, and the leftovers of old leaders
+//
+// Each term after the first begins with a seal, a Nop with a random number, and every message lists the sender's latest seals.
+// Replicas whose seals differ ignore each other. A new leader also drops the entries of older ballots that lie behind a seal. See
+// lineage.go.
+//
 // # Recovery when a majority is lost for good
 //
 // Recover turns one surviving disk into a new ensemble with one member. The new ensemble's ID shows
@@ -149,6 +155,7 @@
 //
 //   - two replicas have different entries chosen at a position, or an acknowledged one is lost,
 //   - two replicas are elected with the same ballot, or a term begins before an acknowledged entry,
+//   - what one leader has appended is chosen behind what a later one has,
 //   - two replicas have a valid lease at the same time,
 //   - a replica that reports positions as readable lacks one of them,
 //   - an invariant of Core.Check is broken, or

@@ -166,7 +166,7 @@ func (c *Core) leadIfPromised() {
 		return
 	}
 	c.out.ElectedInDoubt = c.out.ElectedInDoubt || !c.coversEveryQuorum()
-	reported := c.reported          // c.become clears the field
+	reported := withoutLeftovers(c.state.Lineage, byPosition(c.reported))
 	last, found := uint64(0), false // the highest reported position that is not known to be chosen
 	for p := range reported {
 		if p >= c.state.Chosen {
@@ -193,6 +193,7 @@ func (c *Core) leadIfPromised() {
 		c.propose(e.Kind, e.Data)
 	}
 	c.start = c.end // the term's own entries follow the inherited ones
+	c.proposeSeal()
 	c.tickLeader()
 }
 

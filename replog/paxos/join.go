@@ -36,7 +36,7 @@ func (c *Core) bootstrap() {
 // 0 stands for the initial membership.
 func (c *Core) join(ensemble ID, m Membership) {
 	c.state = State{Ensemble: ensemble, Begin: 1, Chosen: 1, Members: m}
-	c.unsaved = true
+	c.setLineage(origin)
 	c.leaseEnd = c.now // an empty replica has granted no lease
 	c.electionAt = c.now + c.electionDelay()
 }

@@ -229,6 +229,7 @@ func (c *Core) abandonAt() uint64 {
 // next leader.
 func (c *Core) Resign() {
 	c.contending = false
+	c.saveChosen()
 	if c.role == leading {
 		for _, v := range c.voters {
 			c.send(v.Addr, Message{Type: Resign, Ballot: c.ballot})

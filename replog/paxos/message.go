@@ -5,7 +5,7 @@ type Kind uint8
 
 // Kinds of entries.
 const (
-	Nop      Kind = iota + 1 // fills a position for which a new leader found no entry
+	Nop      Kind = iota + 1 // fills a position for which a new leader found no entry, or is the seal of a term
 	Data                     // what the user of the log appended
 	Truncate                 // removes all positions below the one encoded in Entry.Data
 	Members                  // replaces the set of voters; Entry.Data is an encoded Membership
@@ -64,6 +64,8 @@ type Message struct {
 	Addr, To string // addresses of the sender and the receiver
 	Ensemble ID     // the sender's ensemble; zero if it belongs to none yet
 	Chosen   uint64 // the sender knows that all positions below are chosen
+	// Lineage is the sender's. Replicas whose logs have parted ignore each other; see lineage.go.
+	Lineage Lineage
 
 	// Which of the remaining fields are used depends on Type.
 
@@ -99,6 +101,8 @@ type State struct {
 	// Members is the newest membership that the replica knows. A replica that is catching up can learn
 	// a membership before it has the log up to that entry. It is not a candidate until it has.
 	Members Membership
+	// Lineage identifies the terms that have written the log. It may be ahead of Chosen.
+	Lineage Lineage
 	// Doubt is set while the disk may lack entries that the replica has acknowledged. The shell sets it
 	// for New, and must restore Promised in any case. The core clears it; see doubt.go.
 	Doubt bool
@@ -115,6 +119,8 @@ type State struct {
 type Ready struct {
 	State   *State  // the state to save; nil if it did not change
 	Entries []Entry // the entries to save; a later entry for the same position replaces the earlier one
+	// NewLineage is set if State.Lineage has changed. It is large and rarely does, so it need not be written otherwise.
+	NewLineage bool
 
 	Send      []Message // messages to send at once
 	SendAfter []Message // messages to send after the save: each tells another replica what is on this disk
@@ -126,6 +132,8 @@ type Ready struct {
 	// Refused are messages from incompatible replicas, which belong to another ensemble or have a
 	// different number of voters configured. The shell reports them to the operator.
 	Refused []Message
+	// Parted are the addresses of replicas that were ignored because their logs have parted from this one's. The shell reports them too.
+	Parted []string
 	// ElectedInDoubt is set if this replica has won an election in which a quorum of the voters was in
 	// doubt. Acknowledged entries may then be lost for good. The shell reports that too.
 	ElectedInDoubt bool

@@ -41,6 +41,8 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 	r.State.Doubt = false
 	r.State.Ensemble = state.Ensemble.successor(fresh)
 
+	r.State.Lineage = "" // it may name seals that this disk lacks
+
 	found, end := map[uint64]Entry{}, state.Chosen
 	for _, e := range accepted {
 		if e.Position >= state.Chosen {
@@ -49,6 +51,7 @@ func Recover(self, fresh ID, state State, accepted []Entry) (Recovery, error) {
 		}
 		r.State.Promised = max(r.State.Promised, e.Ballot)
 	}
+	found = withoutLeftovers(state.Lineage, byPosition(found))
 	// A replica that was not a voter takes the next unused slot, the serial number that makes a
 	// voter's ballots unique.
 	me, ok := state.Members.Find(self)

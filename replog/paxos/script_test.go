@@ -255,6 +255,9 @@ func ballotText(b Ballot) string { return fmt.Sprintf("%d.%d", b>>slotBits, b&(1
 func entryText(e Entry) string {
 	switch e.Kind {
 	case Nop:
+		if sealOf(e) != "" {
+			return "seal"
+		}
 		return "nothing"
 	case Members:
 		return "members"

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"mezzo/internal/testenv"
@@ -101,13 +102,14 @@ type sim struct {
 	faults  bool              // whether the network drops, duplicates and holds back messages
 	begin   uint64
 
+	proposedAt map[string]Ballot // kind and data → the ballot of the leader that appended it
 	recoveries int // how often an ensemble of several members was recovered
 }
 
 // newSim starts empty replicas with the addresses "a", "b" and so on. All of them contend.
 func newSim(t testing.TB, seed uint64, replicas int) *sim {
 	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 1)), trace: func(string, ...any) {}, cut: map[[2]string]bool{},
-		chosen: map[uint64]string{}, acked: map[uint64]string{}, ballots: map[Ballot]string{}, begin: 1}
+		chosen: map[uint64]string{}, acked: map[uint64]string{}, ballots: map[Ballot]string{}, proposedAt: map[string]Ballot{}, begin: 1}
 	for i := range replicas {
 		s.peers = append(s.peers, string(rune('a'+i)))
 	}
@@ -372,6 +374,7 @@ func (s *sim) propose(n *node) {
 	}
 	p, _ := n.core.Propose(k, []byte(data))
 	n.waiting = append(n.waiting, proposal{p, entryValue(Entry{Kind: k, Data: []byte(data)})})
+	s.proposedAt[entryValue(Entry{Kind: k, Data: []byte(data)})] = n.core.ballot
 	s.trace("%.1f %s proposes %q at %d", s.now, n.addr, data, p)
 	s.handle(n)
 }
@@ -624,5 +627,19 @@ func simulate(t testing.TB, seed uint64, trace func(string, ...any)) (recoveries
 	if len(s.acked) == 0 {
 		t.Fatal("nothing was acknowledged")
 	}
+	s.checkOrderOfTerms()
 	return s.recoveries
+}
+
+// checkOrderOfTerms fails if data that one leader has proposed was chosen behind that of a later leader.
+func (s *sim) checkOrderOfTerms() {
+	newest := Ballot(0)
+	for _, p := range slices.Sorted(maps.Keys(s.chosen)) {
+		if value := s.chosen[p]; strings.HasPrefix(value, entryValue(Entry{Kind: Data})) {
+			if s.proposedAt[value] < newest {
+				s.failf("%q of ballot %x is chosen at %d, behind data of ballot %x", value, s.proposedAt[value], p, newest)
+			}
+			newest = s.proposedAt[value]
+		}
+	}
 }

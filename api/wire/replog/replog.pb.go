@@ -43,6 +43,7 @@ type Message struct {
 	Members  []byte                 `protobuf:"bytes,14,opt,name=members,proto3" json:"members,omitempty"` // a membership, encoded as in a log entry; empty: none
 	Doubt    uint64                 `protobuf:"varint,15,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	Leeway   uint32                 `protobuf:"varint,16,opt,name=leeway,proto3" json:"leeway,omitempty"`
+	Lineage  []byte                 `protobuf:"bytes,17,opt,name=lineage,proto3" json:"lineage,omitempty"` // the seals of the latest terms; empty: unknown
 	// The features that the sender understands, and those it requires of the receiver.
 	// Only the first message of a stream has them.
 	Features *features.Set `protobuf:"bytes,30,opt,name=features,proto3" json:"features,omitempty"`
@@ -192,6 +193,13 @@ func (x *Message) GetLeeway() uint32 {
 		return x.Leeway
 	}
 	return 0
+}
+
+func (x *Message) GetLineage() []byte {
+	if x != nil {
+		return x.Lineage
+	}
+	return nil
 }
 
 func (x *Message) GetFeatures() *features.Set {
@@ -748,7 +756,7 @@ var File_wire_replog_replog_proto protoreflect.FileDescriptor
 
 const file_wire_replog_replog_proto_rawDesc = "" +
 	"\n" +
-	"\x18wire/replog/replog.proto\x12\x0fmezzo.replog.v1\x1a\x1cwire/features/features.proto\"\xda\x03\n" +
+	"\x18wire/replog/replog.proto\x12\x0fmezzo.replog.v1\x1a\x1cwire/features/features.proto\"\xf4\x03\n" +
 	"\aMessage\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\rR\x04type\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\fR\x04from\x12\x12\n" +
@@ -766,7 +774,8 @@ const file_wire_replog_replog_proto_rawDesc = "" +
 	"\aentries\x18\r \x03(\v2\x16.mezzo.replog.v1.EntryR\aentries\x12\x18\n" +
 	"\amembers\x18\x0e \x01(\fR\amembers\x12\x14\n" +
 	"\x05doubt\x18\x0f \x01(\x04R\x05doubt\x12\x16\n" +
-	"\x06leeway\x18\x10 \x01(\rR\x06leeway\x122\n" +
+	"\x06leeway\x18\x10 \x01(\rR\x06leeway\x12\x18\n" +
+	"\alineage\x18\x11 \x01(\fR\alineage\x122\n" +
 	"\bfeatures\x18\x1e \x01(\v2\x16.mezzo.features.v1.SetR\bfeatures\x12\x1d\n" +
 	"\n" +
 	"tick_nanos\x18\x1f \x01(\x03R\ttickNanos\"c\n" +
