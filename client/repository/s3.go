@@ -1,6 +1,8 @@
 package repository
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5" //nolint:gosec // S3 checks an upload with it
 	"crypto/tls"
@@ -13,6 +15,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/kopia/kopia/repo/blob"
 	"github.com/minio/minio-go/v7"
@@ -34,7 +37,12 @@ const (
 // bucket is a repository on an S3 server. As with kopia's own driver, a blob is the object with the name PREFIX+ID.
 type bucket struct {
 	name, prefix, endpoint string
-	client                 *minio.Core
+	// inRegion returns a client for a region, or one that asks the server if that is "".
+	inRegion func(region string) (*minio.Core, error)
+
+	mu      sync.Mutex
+	client  *minio.Core
+	located bool // client has the bucket's region
 }
 
 func newBucket(a volumes.S3Access, t *watchedTransport) (*bucket, error) {
@@ -56,14 +64,42 @@ func newBucket(a volumes.S3Access, t *watchedTransport) (*bucket, error) {
 	t.next.ResponseHeaderTimeout = 0 // t does that
 	t.next.DisableCompression = true
 	t.next.MaxIdleConnsPerHost = 16
-	client, err := minio.NewCore(u.Host, &minio.Options{
-		Creds: credentials.NewStaticV4(a.AccessKey, a.SecretKey, ""), Secure: u.Scheme == "https", Region: a.Region,
-		Transport: t, MaxRetries: 1,
-	})
-	if err != nil {
+	b := &bucket{name: a.Bucket, prefix: a.Prefix, endpoint: a.Endpoint, located: a.Region != ""}
+	b.inRegion = func(region string) (*minio.Core, error) {
+		return minio.NewCore(u.Host, &minio.Options{
+			Creds: credentials.NewStaticV4(a.AccessKey, a.SecretKey, ""), Secure: u.Scheme == "https", Region: region,
+			Transport: t, MaxRetries: 1,
+		})
+	}
+	if b.client, err = b.inRegion(a.Region); err != nil {
 		return nil, fmt.Errorf("the endpoint %.300s: %w: %w", a.Endpoint, err, errs.Invalid)
 	}
-	return &bucket{name: a.Bucket, prefix: a.Prefix, endpoint: a.Endpoint, client: client}, nil
+	return b, nil
+}
+
+// connect returns a client for the bucket's region. Amazon tells that to a key for objects only when it refuses a request.
+func (b *bucket) connect(ctx context.Context) (*minio.Core, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.located {
+		return b.client, nil
+	}
+	var err error
+	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix, MaxKeys: 1}) {
+		err = o.Err
+		break
+	}
+	if answer := minio.ToErrorResponse(err); answer.Region != "" {
+		client, err := b.inRegion(answer.Region)
+		if err != nil {
+			return nil, b.broken(err)
+		}
+		b.client = client
+	} else if err := cmp.Or(b.explain(err), ctx.Err()); err != nil && !errors.Is(err, blob.ErrBlobNotFound) {
+		return nil, err
+	}
+	b.located = true
+	return b.client, nil
 }
 
 func (b *bucket) String() string { return fmt.Sprintf("the bucket %s at %s", b.name, b.endpoint) }
@@ -104,21 +140,33 @@ func (b *bucket) explain(err error) error {
 }
 
 func (b *bucket) get(ctx context.Context, id string, offset, length int64) (io.ReadCloser, error) {
+	client, err := b.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var o minio.GetObjectOptions
 	if length > 0 && o.SetRange(offset, offset+length-1) != nil {
 		return nil, blob.ErrInvalidRange
 	}
-	body, _, _, err := b.client.GetObject(ctx, b.name, b.prefix+id, o)
+	body, _, _, err := client.GetObject(ctx, b.name, b.prefix+id, o)
 	return body, b.explain(err)
 }
 
 func (b *bucket) stat(ctx context.Context, id string) (api.Blob, error) {
-	info, err := b.client.StatObject(ctx, b.name, b.prefix+id, minio.StatObjectOptions{})
+	client, err := b.connect(ctx)
+	if err != nil {
+		return api.Blob{}, err
+	}
+	info, err := client.StatObject(ctx, b.name, b.prefix+id, minio.StatObjectOptions{})
 	return api.Blob{ID: id, Bytes: info.Size, Written: info.LastModified}, b.explain(err)
 }
 
 func (b *bucket) list(ctx context.Context, prefix string) (all []api.Blob, err error) {
-	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + prefix}) {
+	client, err := b.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for o := range client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + prefix}) {
 		if err := b.explain(o.Err); errors.Is(err, blob.ErrBlobNotFound) { // from a server that has directories
 			break
 		} else if err != nil {
@@ -135,8 +183,12 @@ func (b *bucket) list(ctx context.Context, prefix string) (all []api.Blob, err e
 }
 
 func (b *bucket) index(ctx context.Context) (names []string, err error) {
+	client, err := b.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
 	seen := 0
-	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix}) {
+	for o := range client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix}) {
 		if err := b.explain(o.Err); errors.Is(err, blob.ErrBlobNotFound) {
 			break
 		} else if err != nil {
@@ -152,28 +204,75 @@ func (b *bucket) index(ctx context.Context) (names []string, err error) {
 	return names, ctx.Err()
 }
 
+// The library would otherwise sign the chunks of a body, which some servers don't understand.
+var putOptions = minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true}
+
 func (b *bucket) put(ctx context.Context, id string, content io.Reader, size int64) error {
-	o := minio.PutObjectOptions{ContentType: "application/octet-stream", DisableContentSha256: true}
-	seeker, canSeek := content.(io.Seeker)
-	if size < 0 || !canSeek {
-		o.PartSize, o.SendContentMd5 = partBytes, true
-		_, err := b.client.Client.PutObject(ctx, b.name, b.prefix+id, content, size, o)
-		return b.explain(err)
-	}
-	sum := md5.New() //nolint:gosec // see the import
-	_, err := io.Copy(sum, content)
-	if err == nil {
-		_, err = seeker.Seek(0, io.SeekStart)
-	}
+	client, err := b.connect(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = b.client.PutObject(ctx, b.name, b.prefix+id, content, size, base64.StdEncoding.EncodeToString(sum.Sum(nil)), "", o)
+	seeker, canSeek := content.(io.ReadSeeker)
+	if size < 0 || !canSeek {
+		return b.putParts(ctx, client, b.prefix+id, content)
+	}
+	sum, err := checksum(seeker)
+	if err != nil {
+		return err
+	}
+	_, err = client.PutObject(ctx, b.name, b.prefix+id, content, size, sum, "", putOptions)
 	return b.explain(err)
 }
 
+// putParts stores a stream as a multipart upload. The library's own call sends Google one request of unknown length instead.
+func (b *bucket) putParts(ctx context.Context, client *minio.Core, object string, content io.Reader) (err error) {
+	upload, err := client.NewMultipartUpload(ctx, b.name, object, putOptions)
+	if err != nil {
+		return b.explain(err)
+	}
+	defer func() {
+		if err != nil {
+			_ = client.AbortMultipartUpload(ctx, b.name, object, upload) // the first error is the cause
+		}
+	}()
+	var parts []minio.CompletePart
+	for full := true; full; {
+		data, err := io.ReadAll(io.LimitReader(content, partBytes))
+		if err != nil {
+			return err
+		}
+		if len(data) == 0 && len(parts) > 0 {
+			break
+		}
+		body := bytes.NewReader(data)
+		sum, _ := checksum(body) // memory can be read
+		part, err := client.PutObjectPart(ctx, b.name, object, upload, len(parts)+1, body, body.Size(),
+			minio.PutObjectPartOptions{Md5Base64: sum, DisableContentSha256: true})
+		if err != nil {
+			return b.explain(err)
+		}
+		parts, full = append(parts, minio.CompletePart{PartNumber: part.PartNumber, ETag: part.ETag}), len(data) == partBytes
+	}
+	_, err = client.CompleteMultipartUpload(ctx, b.name, object, upload, parts, putOptions)
+	return b.explain(err)
+}
+
+// checksum returns the value of the header Content-MD5, and rewinds content.
+func checksum(content io.ReadSeeker) (string, error) {
+	sum := md5.New() //nolint:gosec // see the import
+	if _, err := io.Copy(sum, content); err != nil {
+		return "", err
+	}
+	_, err := content.Seek(0, io.SeekStart)
+	return base64.StdEncoding.EncodeToString(sum.Sum(nil)), err
+}
+
 func (b *bucket) remove(ctx context.Context, id string) error {
-	err := b.explain(b.client.RemoveObject(ctx, b.name, b.prefix+id, minio.RemoveObjectOptions{}))
+	client, err := b.connect(ctx)
+	if err != nil {
+		return err
+	}
+	err = b.explain(client.RemoveObject(ctx, b.name, b.prefix+id, minio.RemoveObjectOptions{}))
 	if errors.Is(err, blob.ErrBlobNotFound) {
 		return nil
 	}

@@ -6,8 +6,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -161,6 +164,67 @@ func checkBucket(t *testing.T, server *s3.Server) {
 }
 
 func TestFakeS3(t *testing.T) { checkBucket(t, s3.Fake(t)) }
+
+// proxyTo starts a server in front of a fake one. It answers a request itself if refuse returns true.
+func proxyTo(t *testing.T, server *s3.Server, refuse func(http.ResponseWriter, *http.Request) bool) *httptest.Server {
+	target, err := url.Parse(server.Endpoint)
+	must(t, err)
+	next := httputil.NewSingleHostReverseProxy(target)
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !refuse(w, r) {
+			next.ServeHTTP(w, r)
+		}
+	}))
+	t.Cleanup(front.Close)
+	return front
+}
+
+// Amazon denies GetBucketLocation to a key that may only list, read, write and delete. It names the region when it refuses a request
+// that was signed for another one, or was sent to another one's host.
+func TestBucketInAnotherRegion(t *testing.T) {
+	for status, code := range map[int]string{400: "AuthorizationHeaderMalformed", 301: "PermanentRedirect"} {
+		server := s3.Fake(t)
+		a := server.Access("c1/")
+		a.S3.Endpoint = proxyTo(t, server, func(w http.ResponseWriter, r *http.Request) bool {
+			switch {
+			case r.URL.Query().Has("location"):
+				s3.Refusal(403, "AccessDenied")(w, r)
+			case !strings.Contains(r.Header.Get("Authorization"), "/eu-west-1/s3/"):
+				w.Header().Set("X-Amz-Bucket-Region", "eu-west-1")
+				s3.Refusal(status, code)(w, r)
+			default:
+				return false
+			}
+			return true
+		}).URL
+		must(t, open(t, a).PutStream(t.Context(), "backup", strings.NewReader("x")))
+		if got := ids(t, open(t, a), ""); !slices.Equal(got, []blob.ID{"backup"}) {
+			t.Errorf("after %s: the files are %v", code, got)
+		}
+	}
+}
+
+// The library treats Google's host name apart. All connections go to the fake server.
+func TestStreamsToGoogle(t *testing.T) {
+	server := s3.Fake(t)
+	front := proxyTo(t, server, func(w http.ResponseWriter, r *http.Request) bool {
+		if strings.HasPrefix(r.Host, s3.Bucket+".") {
+			r.URL.Path = "/" + s3.Bucket + r.URL.Path
+		}
+		if r.ContentLength < 0 { // Google takes no signed request in chunks
+			s3.Refusal(411, "MissingContentLength")(w, r)
+		}
+		return r.ContentLength < 0
+	})
+	a := server.Access("masters/")
+	a.S3.Endpoint = "http://storage.googleapis.com"
+	s := open(t, a)
+	s.transport.next.Proxy = nil
+	s.transport.next.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, front.Listener.Addr().String())
+	}
+	checkStreams(t, s)
+}
 
 func TestRealS3(t *testing.T) {
 	testenv.Long(t)
