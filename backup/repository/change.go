@@ -1,23 +1,15 @@
 package repository
 
 import (
-	"bytes"
 	"cmp"
-	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/kopia/kopia/repo/blob"
-
 	"mezzo/api/errs"
 	"mezzo/api/lazy"
 	api "mezzo/api/mezzo/repository"
-	repoclient "mezzo/client/repository"
 )
 
 // The bounds of the settings.
@@ -160,49 +152,4 @@ func (s *settings) reveal(r api.KeyRequest) (keys []string) {
 		}
 	}
 	return keys
-}
-
-// tryTimeout is shorter than a client's patience.
-const tryTimeout = 20 * time.Second
-
-// tryBucket writes, reads, lists and deletes an object.
-//
-// Errors: errs.Invalid, also if the server is away, because the operator should decide whether to try again.
-func tryBucket(ctx context.Context, b api.Setting) error {
-	place, err := repoclient.New(bucketAccess(b, "check"))
-	if err != nil {
-		return err
-	}
-	defer place.Close(ctx)
-	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
-	defer cancel()
-	id := rand.Text()
-	if err = place.PutBlob(ctx, blob.ID(id), repoclient.Bytes(id), blob.PutOptions{}); err == nil {
-		err = cmp.Or(readsBack(ctx, place, id), place.DeleteBlob(ctx, blob.ID(id)))
-	}
-	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("%s has not answered the leading master within %v: check --endpoint", place.DisplayName(), tryTimeout)
-	}
-	if err != nil {
-		return fmt.Errorf("nothing was changed: %s: %w", errs.Text(err), errs.Invalid)
-	}
-	return nil
-}
-
-// readsBack checks that an object whose content is its ID can be listed and read.
-func readsBack(ctx context.Context, place *repoclient.Storage, id string) error {
-	listed, err := blob.ListAllBlobs(ctx, place, blob.ID(id))
-	if err != nil {
-		return err
-	}
-	var content []byte
-	body, err := place.GetStream(ctx, id)
-	if err == nil {
-		defer body.Close()
-		content, err = io.ReadAll(io.LimitReader(body, 1000))
-	}
-	if errors.Is(err, blob.ErrBlobNotFound) || err == nil && (len(listed) != 1 || !bytes.Equal(content, []byte(id))) {
-		return fmt.Errorf("%s does not return an object that it has just stored: check that --endpoint is an S3 server", place.DisplayName())
-	}
-	return err
 }
