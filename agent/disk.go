@@ -54,7 +54,9 @@ func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 	w := &diskWatch{Inbox: l.Inbox, workDir: l.cfg.WorkDir, step: l.step, adopted: make(map[ids.ContainerID]bool)}
 	w.caches, w.cacheUsers = d.Caches, make(map[ids.ContainerID][]ids.ContainerID)
 	check := func(r disk.Request) error { return w.manager.Check(context.Background(), r) }
-	w.blobs = blobstore.New(blobstore.Config{Dir: workdir.Repositories(l.cfg.WorkDir), Check: check})
+	repositories := workdir.Repositories(l.cfg.WorkDir)
+	budget := func(stored int64) (int64, error) { return w.manager.Budget(repositories, stored) }
+	w.blobs = blobstore.New(blobstore.Config{Dir: repositories, Check: check, Budget: budget})
 	cfg := disk.Config{
 		Log: log, WorkDir: l.cfg.WorkDir, Interval: l.cfg.ContainerDiskWatchInterval, Enforce: l.cfg.EnforceContainerDiskQuota,
 		Share: l.cfg.Guard.Login.Write, Projects: d.Projects, FindLayer: d.Containers.LayerDir,

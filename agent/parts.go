@@ -78,6 +78,7 @@ func (l *loop) startWorkers(vitals *health.Reader, images Images) {
 	l.Go(func() { l.diskReport.watch(l.Inbox) })
 	l.Go(func() { l.disk.manager.Run(l.Context()) })
 	l.Go(func() { l.volumeOps.Run(l.Context()) })
+	l.Go(func() { reportExcess(l.Context(), l.disk.blobs, l.volumes) })
 	l.Go(func() {
 		l.daemon.WatchShims(l.Context(), func(all shim.Faults) { l.PostResult(func() { l.step(core.ShimsChecked{Faults: all}) }) })
 	})

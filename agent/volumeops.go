@@ -145,8 +145,8 @@ func (h operationHost) Enter(ctx context.Context, principal, id string) (operati
 }
 
 // AdmitCopy implements operation.Host.
-func (h operationHost) AdmitCopy(ctx context.Context, principal string) (disk.Grant, error) {
-	return h.l.disk.manager.Admit(ctx, disk.Request{Principal: principal, Purpose: space.ForCopy, Dir: workdir.NamedRoot(h.l.cfg.WorkDir)})
+func (h operationHost) AdmitCopy(ctx context.Context, principal string, purpose space.Purpose) (disk.Grant, error) {
+	return h.l.disk.manager.Admit(ctx, disk.Request{Principal: principal, Purpose: purpose, Dir: workdir.NamedRoot(h.l.cfg.WorkDir)})
 }
 
 // PrepareCopy implements operation.Host.

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,6 +42,7 @@ const (
 type inventory struct {
 	mu     sync.Mutex                // held during a scan, so that latest never goes back
 	diskID string                    // empty until it is on disk
+	excess map[string]volumes.Excess // see SetExcess; it is replaced, never changed
 	latest atomic.Pointer[link.Disk] // of the last scan
 	copies atomic.Int64              // how many that scan has found
 	stale  chan struct{}             // has a value if the volumes may have changed since the last scan began
@@ -55,6 +57,16 @@ func (s *Store) changed() {
 	select {
 	case s.inventory.stale <- struct{}{}:
 	default:
+	}
+}
+
+// SetExcess replaces volumes.Inventory.Excess. The Store keeps the map.
+func (s *Store) SetExcess(teams map[string]volumes.Excess) {
+	s.inventory.mu.Lock()
+	defer s.inventory.mu.Unlock()
+	if !maps.Equal(teams, s.inventory.excess) {
+		s.inventory.excess = teams
+		s.changed()
 	}
 }
 
@@ -75,7 +87,7 @@ func (s *Store) Inventory() (volumes.Inventory, error) {
 		s.setDisk(unknownRevision)
 		return volumes.Inventory{}, fmt.Errorf("list the volumes: %w", err)
 	}
-	all := volumes.Inventory{Disk: i.diskID, Revision: revisionOf(copies), Copies: copies}
+	all := volumes.Inventory{Disk: i.diskID, Revision: revisionOf(copies, i.excess), Copies: copies, Excess: i.excess}
 	s.setDisk(all.Revision)
 	i.copies.Store(int64(len(copies)))
 	return all, nil
@@ -142,13 +154,16 @@ func (s *Store) listCopies() ([]volumes.Copy, error) {
 	return all, nil
 }
 
-// revisionOf returns a hash of the copies, or 0 for none. Unlike a counter, it can't repeat with other copies after a restart or a change
-// by hand.
-func revisionOf(copies []volumes.Copy) uint64 {
-	if len(copies) == 0 {
+// revisionOf returns a hash of the copies and the excess, or 0 for none. Unlike a counter, it can't repeat with other copies after a
+// restart or a change by hand.
+func revisionOf(copies []volumes.Copy, excess map[string]volumes.Excess) uint64 {
+	if len(copies)+len(excess) == 0 {
 		return 0
 	}
 	text, _ := json.Marshal(copies) // strings and numbers can't fail
+	if len(excess) > 0 {
+		text = fmt.Append(text, excess) // it sorts the keys
+	}
 	sum := sha256.Sum256(text)
 	return max(binary.BigEndian.Uint64(sum[:])>>11, unknownRevision+1) // 53 bits, which each reader of JSON keeps exact
 }

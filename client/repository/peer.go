@@ -30,6 +30,24 @@ type peer struct {
 	url    *url.URL
 	ticket string
 	client *http.Client
+
+	isDefault bool // see Storage.MarkDefault
+}
+
+// MarkDefault makes all further uploads count as those of a snapshot that no user has asked for. An agent then applies its budget.
+// Call it before the first request.
+func (s *Storage) MarkDefault() {
+	if p, ok := s.server.(*peer); ok {
+		p.isDefault = true
+	}
+}
+
+// Excess returns how many bytes of the masters' backups exceed the budget of their agent. A bucket has no budget.
+func (s *Storage) Excess(ctx context.Context) (bytes int64, err error) {
+	if p, ok := s.server.(*peer); ok {
+		err = p.call(ctx, httpcall.Request{}, "excess", "", &bytes)
+	}
+	return bytes, err
 }
 
 func newPeer(a volumes.PeerAccess, t *watchedTransport) (*peer, error) {
@@ -84,6 +102,9 @@ func (p *peer) send(ctx context.Context, r httpcall.Request, parameter, value st
 		r.Header = http.Header{}
 	}
 	r.Header.Set(api.TicketHeader, p.ticket)
+	if p.isDefault {
+		r.Header.Set(api.DefaultHeader, "true")
+	}
 	resp, err := httpcall.Send(ctx, p.client, p.url.Scheme+"://"+p.url.Host, r)
 	switch status := httpcall.StatusOf(err); {
 	case err == nil:
@@ -97,6 +118,9 @@ func (p *peer) send(ctx context.Context, r httpcall.Request, parameter, value st
 	case errors.Is(err, errs.Exhausted) && p.isForMove():
 		return nil, failure(volumes.Full, "the target agent %s is full: %.500v; free some space there, or choose another target",
 			p.url.Host, err)
+	case errors.Is(err, errs.Exhausted) && p.isDefault:
+		return nil, failure(volumes.Full, "agent %s has no spare disk space for the snapshot: %.500v; "+
+			"an admin can add a machine or disk space, or use S3 (`mezzo admin repository set`)", p.url.Host, err)
 	case errors.Is(err, errs.Exhausted):
 		return nil, failure(volumes.Full, "%s is full: %.500v; keep fewer snapshots, "+
 			"or ask an admin to free disk space there or to use S3 (`mezzo admin repository set`)",

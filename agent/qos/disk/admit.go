@@ -33,6 +33,7 @@ type Request struct {
 // Grant is the permission to write.
 type Grant struct {
 	// Context is that of the request. For a launch that writes too much, it is canceled with an errs.Exhausted as its cause.
+	// So it is for space.ForStaging, when tasks need the space.
 	Context context.Context
 	// Release must be called when the work is over. It is idempotent.
 	Release func()
@@ -65,6 +66,8 @@ func (m *Manager) Admit(ctx context.Context, r Request) (Grant, error) {
 		return m.admitLaunch(ctx, r)
 	case space.ForImport, space.ForCopy:
 		return m.admitUntilFloor(ctx, r)
+	case space.ForStaging:
+		return m.admitStaging(ctx, r)
 	default:
 		release, err := m.reserve(ctx, r)
 		return Grant{Context: ctx, Release: release}, err

@@ -34,13 +34,19 @@ func (s *Store) checkCounts(n repository.Name) error {
 }
 
 // checkRoom returns an errs.Exhausted if a blob must not grow beyond the bytes that are written.
-func (s *Store) checkRoom(n repository.Name, id string, written int64) error {
+func (s *Store) checkRoom(n repository.Name, id string, written int64, isDefault bool) error {
+	// kopia's packs of contents begin with "p", and those of directories with "q". A tenant can fill both.
+	isPack := strings.HasPrefix(id, "p") || strings.HasPrefix(id, "q")
+	if isDefault && isPack {
+		if err := s.checkBudget(written); err != nil {
+			return err
+		}
+	}
 	if s.cfg.Check == nil {
 		return nil
 	}
 	r := disk.Request{Purpose: space.ForIndex, Dir: s.cfg.Dir, Written: space.Use{Bytes: written}}
-	// kopia's packs of contents begin with "p", and those of directories with "q". A tenant can fill both.
-	if n.Kind == repository.Masters || strings.HasPrefix(id, "p") || strings.HasPrefix(id, "q") {
+	if n.Kind == repository.Masters || isPack {
 		r.Purpose = space.ForSnapshot
 	}
 	if n.Team != "" {

@@ -81,6 +81,13 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, name repository.N
 	s.open.Add(1)
 	defer s.open.Add(-1)
 	defer deadline.Busy(r)()
+	store := s.store.Put
+	if r.Method == http.MethodPut && r.Header.Get(repository.DefaultHeader) != "" {
+		store = s.store.PutDefault
+		if s.store.pacer.wait(r.Context()) != nil { // before enter, so that a restore does not wait behind it
+			return errBusy
+		}
+	}
 	leave, err := s.enter(r.Context(), name.Team)
 	if err != nil {
 		return err
@@ -97,6 +104,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, name repository.N
 		answer, err = s.store.Volumes(name.Team)
 	case r.Method == http.MethodGet && query.Has("prefix"):
 		answer, err = s.store.List(name, query.Get("prefix"))
+	case r.Method == http.MethodGet && name.Kind == repository.Masters && query.Has("excess"):
+		_, answer = s.store.Excess()
 	case r.Method == http.MethodDelete && query.Get("all") == "true":
 		return s.store.Erase(name)
 	case repository.CheckBlobID(id) != nil:
@@ -106,7 +115,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, name repository.N
 	case r.Method == http.MethodGet:
 		return s.get(w, r, name, id, permit)
 	case r.Method == http.MethodPut:
-		return s.put(steadyBody{r.Body, control, permit}, name, id)
+		return receive(store, steadyBody{r.Body, control, permit}, name, id)
 	case r.Method == http.MethodDelete:
 		return s.store.Delete(name, id)
 	default:
@@ -142,11 +151,12 @@ func (f permittedFile) Read(p []byte) (int, error) {
 	return f.ReadSeeker.Read(p)
 }
 
-func (s *Server) put(body io.ReadCloser, name repository.Name, id string) error {
+// receive passes the body of a PUT to store.
+func receive(store func(repository.Name, string, io.Reader) error, body io.ReadCloser, name repository.Name, id string) error {
 	if name.Kind != repository.Masters {
 		body = http.MaxBytesReader(nil, body, repository.MaxBlobBytes)
 	}
-	err := s.store.Put(name, id, body)
+	err := store(name, id, body)
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
 		return fmt.Errorf("a blob may have %d bytes: %w", repository.MaxBlobBytes, errs.Invalid)
 	}

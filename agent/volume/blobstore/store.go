@@ -48,11 +48,14 @@ type Config struct {
 	Dir string // its parent must exist
 	// Check is disk.Manager.Check. If it is nil, only a full disk refuses a blob.
 	Check func(disk.Request) error
+	// Budget is disk.Manager.Budget for Dir. If it is nil, there is no budget.
+	Budget func(stored int64) (int64, error)
 }
 
 // Store holds repositories in a directory. It is safe for concurrent use.
 type Store struct {
-	cfg Config
+	cfg   Config
+	pacer pacer
 
 	mu sync.Mutex // is held while a name appears or disappears, but not while a blob is written or synced
 	// sizes has the sum of the blobs of each repository that exists. It is nil until load has succeeded.
@@ -182,14 +185,22 @@ func notFound(err error) error {
 //
 // Errors: errs.Exhausted; those of content.
 func (s *Store) Put(n repository.Name, id string, content io.Reader) error {
-	err := s.put(n, id, content)
+	return plainFull(s.put(n, id, content, false))
+}
+
+// PutDefault is Put for a blob of a snapshot that no user has asked for, which must stay within the budget.
+func (s *Store) PutDefault(n repository.Name, id string, content io.Reader) error {
+	return plainFull(s.put(n, id, content, true))
+}
+
+func plainFull(err error) error {
 	if diskspace.IsFull(err) {
 		return fmt.Errorf("its disk is full: %w", errs.Exhausted)
 	}
 	return err
 }
 
-func (s *Store) put(n repository.Name, id string, content io.Reader) error {
+func (s *Store) put(n repository.Name, id string, content io.Reader, isDefault bool) error {
 	if err := s.load(); err != nil {
 		return err
 	}
@@ -201,9 +212,13 @@ func (s *Store) put(n repository.Name, id string, content io.Reader) error {
 		return err
 	}
 	defer os.Remove(f.Name()) // fails after the rename
-	size, err := s.fill(f, n, id, content)
+	size, err := fill(f, content, func(written int64) error { return s.checkRoom(n, id, written, isDefault) })
 	if err == nil {
+		began := time.Now()
 		err = f.Sync()
+		if isDefault && size >= fillStep { // the sync of a small blob only waits for the writes of others
+			s.pacer.used(time.Now(), time.Since(began))
+		}
 	}
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
@@ -217,16 +232,18 @@ func (s *Store) put(n repository.Name, id string, content io.Reader) error {
 	return atomicfile.SyncDir(s.dir(n))
 }
 
-// fill copies a blob into a file, as long as there is room.
-func (s *Store) fill(f *os.File, n repository.Name, id string, content io.Reader) (size int64, err error) {
-	const step = 1 << 20
+// fillStep is how many bytes fill copies between two checks.
+const fillStep = 1 << 20
+
+// fill copies a blob into a file, as long as check finds disk space.
+func fill(f *os.File, content io.Reader, check func(written int64) error) (size int64, err error) {
 	for {
-		if err := s.checkRoom(n, id, size); err != nil {
+		if err := check(size); err != nil {
 			return size, err
 		}
-		copied, err := io.Copy(f, io.LimitReader(content, step))
+		copied, err := io.Copy(f, io.LimitReader(content, fillStep))
 		size += copied
-		if err != nil || copied < step {
+		if err != nil || copied < fillStep {
 			return size, err
 		}
 	}

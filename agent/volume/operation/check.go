@@ -152,6 +152,8 @@ func checkTake(t *volumes.Take, names []string) error {
 		return invalid("a snapshot needs 1 to %d different volumes", maxVolumes)
 	case !slices.Contains([]volumes.Consistency{volumes.Frozen, volumes.Live, volumes.Stopped}, t.Consistency):
 		return invalid("unknown consistency %.40q", t.Consistency)
+	case len(t.Unless) > 0 && len(t.Unless) != len(t.Volumes):
+		return invalid("a snapshot must be compared with an earlier one of each volume, or of none")
 	case len(t.Point) > 128:
 		return invalid("the name of the point in time has more than 128 bytes")
 	case len(t.Hooks) > maxHooks || len(t.Hooks) > 0 && t.Consistency != volumes.Frozen:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mezzo/agent/qos/disk"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/volume"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
@@ -37,7 +38,7 @@ type Host interface {
 	// Enter returns the function that runs commands in a running task of a principal. Errors: errs.NotFound.
 	Enter(ctx context.Context, principal, task string) (Exec, error)
 	// AdmitCopy returns how far a worker of a principal may fill the disk.
-	AdmitCopy(ctx context.Context, principal string) (disk.Grant, error)
+	AdmitCopy(ctx context.Context, principal string, purpose space.Purpose) (disk.Grant, error)
 	// PrepareCopy is called before a worker writes to the incoming copy in a directory.
 	PrepareCopy(dir string)
 	// Changed is called when the size of the copy in a directory has changed.
@@ -80,6 +81,7 @@ type Manager struct {
 	unfinished *ledger.Shared
 	workers    workers
 	pauses     pauses
+	longPauses longPauses
 	meters     meters
 
 	mu         sync.Mutex            // guards operations

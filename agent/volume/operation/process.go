@@ -27,6 +27,9 @@ type Job struct {
 	MinFree tenantfs.Use // what must stay free on the disk
 	// ScratchDir is set for a frozen snapshot. The worker then makes its Calls, and the agent limits the pause.
 	ScratchDir string
+	// NoFreezer and MaxLastPass are as in snapshot.TakeOptions.
+	NoFreezer   bool
+	MaxLastPass time.Duration
 }
 
 // Place has the directories of one copy of a volume.
@@ -89,7 +92,7 @@ func workerEnv() []string {
 // nothing is frozen, and the worker has exited or is listed in workers.stuck.
 func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Snapshot, error) {
 	job.Step, job.Access = w.spec, w.access()
-	grant, err := w.r.cfg.Host.AdmitCopy(ctx, w.owner.Principal)
+	grant, err := w.r.cfg.Host.AdmitCopy(ctx, w.owner.Principal, w.purpose())
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +104,7 @@ func (w *work) runWorker(ctx context.Context, job Job, f *freeze) ([]volumes.Sna
 	}
 	removeGroup := group.remove
 	defer func() { removeGroup() }()
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithCancelCause(grant.Context)
 	defer cancel(nil)
 	defer w.r.workers.add(group.id, cancel)()
 

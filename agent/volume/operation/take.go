@@ -75,6 +75,9 @@ func (w *work) read(ctx context.Context, f *freeze) (snapshots []volumes.Snapsho
 		return w.runWorker(ctx, job, nil)
 	}
 	f.dirs = dirs
+	if err := f.restrict(ctx, &job); err != nil {
+		return nil, err
+	}
 	if err := tenantfs.RemoveAll(w.volumes[0].Path(volume.Scratch)); err != nil { // of a crashed operation
 		return nil, err
 	}
@@ -91,7 +94,7 @@ func (w *work) read(ctx context.Context, f *freeze) (snapshots []volumes.Snapsho
 	for i := range snapshots {
 		snapshots[i].Pause = f.took
 	}
-	return snapshots, err
+	return snapshots, f.explain(err)
 }
 
 // freeze serves the calls of a worker that makes a frozen snapshot.
@@ -111,7 +114,7 @@ func (f *freeze) limit() time.Duration {
 }
 
 func (f *freeze) tooLong() error {
-	return fail(volumes.LongPause, "the copy needed more than the %v for which the tasks may be frozen, so they were thawed; "+
+	return fail(volumes.LongPause, "the copy needs more than the %v for which the tasks may be frozen; "+
 		"raise max_pause, or put the agent's work_dir on XFS or btrfs", f.limit())
 }
 
@@ -174,8 +177,11 @@ func (f *freeze) freeze(ctx context.Context, worker *cgroup) error {
 	f.undo = append(f.undo, watchdog.remove, func() { worker.addWeight(ctx, 0) }, f.r.pauses.begin(frozen))
 	f.pause, err = quiesce.Begin(ctx, cfg)
 	if errors.Is(err, quiesce.ErrTooLong) {
-		f.r.meters.paused(f.owner.Principal, cfg.Limit, true)
+		f.notePause(cfg.Limit, true)
 		return f.tooLong()
+	}
+	if errors.Is(err, errs.Unsupported) {
+		return errNoFreezer
 	}
 	return err
 }
@@ -186,7 +192,7 @@ func (f *freeze) thaw() (err error) {
 		f.took, err = f.pause.End()
 		f.pause = nil
 		tooLong := errors.Is(err, quiesce.ErrTooLong)
-		f.r.meters.paused(f.owner.Principal, f.took, tooLong)
+		f.notePause(f.took, tooLong)
 		if tooLong {
 			err = f.tooLong()
 		}

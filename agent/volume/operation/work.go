@@ -172,6 +172,7 @@ func (w *work) perform(ctx context.Context) (report volumes.Report, err error) {
 	switch s := w.spec; {
 	case s.Take != nil:
 		report.Snapshots, err = w.take(ctx)
+		err = explainStaging(err)
 	case s.Fetch != nil:
 		report.Snapshots, err = w.fetch(ctx)
 	case s.Install != nil:

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mezzo/agent/qos/disk"
+	"mezzo/agent/qos/disk/space"
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/agent/volume/operation/worker"
@@ -30,8 +31,8 @@ func TestMain(m *testing.M) {
 
 type roomyHost struct{ operation.Host }
 
-func (roomyHost) AdmitCopy(context.Context, string) (disk.Grant, error) {
-	return disk.Grant{Release: func() {}}, nil
+func (roomyHost) AdmitCopy(ctx context.Context, _ string, _ space.Purpose) (disk.Grant, error) {
+	return disk.Grant{Context: ctx, Release: func() {}}, nil
 }
 
 func (roomyHost) SweepMoves(time.Time) error { return nil }

@@ -10,6 +10,7 @@
 //
 //	take.go     the order of the passes, and the freeze
 //	scan.go     one pass, and the proof that a file has not changed
+//	quiet.go    the proof that a whole volume has not changed
 //	spool.go    where chunks wait until the thaw
 //	fetch.go    the way back, which writes only what differs
 //

@@ -22,7 +22,8 @@ type listing struct {
 	saved   bool // whether an earlier call has written it; the other fields are then nil
 	room    *room
 	buffer  *bufio.Writer
-	encoder *gob.Encoder
+	encoder *gob.Encoder // nil for a looking pass, which keeps only print
+	print   fingerprint  // of the records that this call has added
 }
 
 // tempFile returns a file without a name.
@@ -56,13 +57,27 @@ func (l *listing) Write(data []byte) (int, error) {
 	return l.file.Write(data)
 }
 
-func (l *listing) add(r *kopiarepo.Record) error { return l.encoder.Encode(r) }
+func (l *listing) add(r *kopiarepo.Record) error {
+	l.print.add(r)
+	if l.encoder != nil {
+		return l.encoder.Encode(r)
+	}
+	if l.print.unsure.Load() {
+		return errBusy
+	}
+	return nil
+}
 
 // end must follow the last add.
-func (l *listing) end() error { return l.buffer.Flush() }
+func (l *listing) end() error {
+	if l.buffer == nil {
+		return nil
+	}
+	return l.buffer.Flush()
+}
 
 func (l *listing) close() {
-	if l != nil {
+	if l != nil && l.file != nil {
 		_ = l.file.Close() // it is only read from now on
 	}
 }
@@ -113,10 +128,12 @@ func (c *cursor) find(path string) *kopiarepo.Record {
 // statePrefix begins the name of each saved listing. Change it with the type kopiarepo.Record.
 const statePrefix = "listing1-"
 
+const bootIDPath = "/proc/sys/kernel/random/boot_id"
+
 // statePath returns where the listing for a repository is saved. Hashes differ between repositories. A listing is valid
 // only until the machine stops, because a power loss can keep a write and lose its ctime.
 func statePath(dir string, hash func([]byte) kopiarepo.Key) (string, error) {
-	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	boot, err := os.ReadFile(bootIDPath)
 	if err != nil {
 		return "", err
 	}

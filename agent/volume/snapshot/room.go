@@ -19,6 +19,11 @@ type room struct {
 	credit int64 // the bytes that may be written before the next look at the disk
 }
 
+// ownDiskFull marks a volumes.Full for which the repository is not to blame.
+type ownDiskFull struct{ error }
+
+func (e ownDiskFull) Unwrap() error { return e.error }
+
 // reserve fails with volumes.Full unless the disk has room for more bytes.
 func (r *room) reserve(bytes int64) error {
 	const checkBytes = 4 << 20
@@ -34,8 +39,8 @@ func (r *room) reserve(bytes int64) error {
 	}
 	spare := int64(space.FreeBytes) - r.minFree.Bytes - bytes
 	if space.Bytes > 0 && spare < 0 || space.FreeInodes < uint64(r.minFree.Files) {
-		return kopiarepo.Fail(volumes.Full, "less than %s or %d inodes of the agent's disk would stay free: free some disk space",
-			readable.Bytes(float64(r.minFree.Bytes)), r.minFree.Files)
+		return ownDiskFull{kopiarepo.Fail(volumes.Full, "less than %s or %d inodes of the agent's disk would stay free: free some disk space",
+			readable.Bytes(float64(r.minFree.Bytes)), r.minFree.Files)}
 	}
 	r.credit = min(max(spare, 0), checkBytes)
 	return nil

@@ -44,6 +44,7 @@ const (
 	spooling                  // tasks write; new chunks go to the spool, which is faster, while it has room
 	frozen                    // no task writes; large files are cloned, and new chunks go to the spool
 	stopped                   // no task writes; new chunks go to the repository
+	looking                   // tasks write; no file is read, and only the fingerprint is kept
 )
 
 // pass reads a volume, and writes its listing.
@@ -81,10 +82,12 @@ func (v *volume) scan(ctx context.Context, kind passKind) error {
 }
 
 // relist runs a pass, and makes its result v's listing.
-func (v *volume) relist(ctx context.Context, kind passKind, feed func(*pass) error) error {
-	out, err := newListing(v.room)
-	if err != nil {
-		return err
+func (v *volume) relist(ctx context.Context, kind passKind, feed func(*pass) error) (err error) {
+	out := new(listing)
+	if kind != looking {
+		if out, err = newListing(v.room); err != nil {
+			return err
+		}
 	}
 	err = pipeline.Run(ctx, func(pipe *pipeline.Pipeline) error {
 		return feed(&pass{volume: v, Pipeline: pipe, kind: kind, out: out, linked: map[uint64]*kopiarepo.Record{}})
@@ -101,7 +104,7 @@ func (v *volume) relist(ctx context.Context, kind passKind, feed func(*pass) err
 	return nil
 }
 
-func (p *pass) live() bool { return p.kind == uploading || p.kind == spooling }
+func (p *pass) live() bool { return p.kind != frozen && p.kind != stopped }
 
 // emit adds a record that needs no more work.
 func (p *pass) emit(r *kopiarepo.Record) error {
@@ -119,6 +122,7 @@ func (p *pass) tolerate(err error) error {
 	for _, changed := range []error{fs.ErrNotExist, unix.ENOTDIR, unix.ELOOP, unix.EINVAL /* no longer a symlink */} {
 		switch {
 		case errors.Is(err, changed) && p.live():
+			p.out.print.unsure.Store(true)
 			return nil
 		case errors.Is(err, changed):
 			return errChanged
@@ -131,6 +135,11 @@ func (p *pass) describe(path string, st *unix.Stat_t) *kopiarepo.Record {
 	const limit = math.MaxInt64/int64(time.Second) - 1 // kopia keeps nanoseconds
 	modified := min(max(st.Mtim.Sec, -limit), limit)*int64(time.Second) + st.Mtim.Nsec
 	r := &kopiarepo.Record{Path: path, Metadata: tenantfs.Metadata{Mode: st.Mode, UID: st.Uid, GID: st.Gid, Modified: modified}}
+	if r.Type() != unix.S_IFREG || p.kind == looking { // Otherwise the stamp depends on how the file is read.
+		if p.tracksWrites && time.Since(time.Unix(st.Ctim.Unix())) > quietTime {
+			r.Stamp = kopiarepo.StampOf(st)
+		}
+	}
 	if r.Type() != unix.S_IFREG {
 		return r
 	}
@@ -188,6 +197,10 @@ func (p *pass) entry(dir *tenantfs.Dir, name, path string) error {
 		defer sub.Close()
 		return p.directory(sub, path)
 	case unix.S_IFREG:
+		if p.kind == looking {
+			p.meter.Add(0)
+			return p.emit(r)
+		}
 		if known := p.earlier.find(path); known.Describes(&st) && p.stillStored(known) {
 			r.Stamp, r.Hashes, r.Attributes = known.Stamp, known.Hashes, known.Attributes
 			return p.emit(r)
@@ -228,6 +241,7 @@ func (p *pass) file(dir *tenantfs.Dir, name, path string) error {
 	now := time.Now()
 	f, err := dir.Open(name, os.O_RDONLY)
 	if errors.Is(err, unix.EWOULDBLOCK) && p.live() { // the attempt has asked the task to give up its file lease; see fcntl(2)
+		p.out.print.unsure.Store(true)
 		return nil
 	}
 	if err != nil {

@@ -89,8 +89,8 @@ func (s *scratchDir) place(k kopiarepo.Key, length int64, early bool) (int64, er
 		count *= 2
 	}
 	if count >= maxSpooled || early && s.size > earlySpoolBytes {
-		return 0, kopiarepo.Fail(volumes.Full, "over %d MiB of the volume changed while the snapshot began, and there is no space to keep more: "+
-			"try again when the service writes less", s.size>>20)
+		return 0, ownDiskFull{kopiarepo.Fail(volumes.Full, "over %d MiB of the volume changed while the snapshot began, "+
+			"and there is no space to keep more: try again when the service writes less", s.size>>20)}
 	}
 	if err := s.room.reserve(length); err != nil {
 		return 0, err

@@ -9,6 +9,7 @@ import (
 	"mezzo/agent/volume/snapshot/kopiarepo"
 	"mezzo/agent/volume/snapshot/pipeline"
 	"mezzo/api/mezzo/volumes"
+	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 )
 
@@ -22,6 +23,8 @@ type Source struct {
 	// Data and Descent are stored with the snapshot.
 	Data    volumes.Identity
 	Descent volumes.Descent
+	// Unless is the ID of a snapshot, or empty. If all sources still equal theirs, Take makes none, and reports those as Unchanged.
+	Unless string
 }
 
 // TakeOptions say how Take deals with the tasks that write.
@@ -35,7 +38,14 @@ type TakeOptions struct {
 	// MinFree is what must stay free on the disks of StateDir and ScratchDir.
 	MinFree  tenantfs.Use
 	Progress pipeline.Progress
+	// Default is stored with the snapshots. Take then reports a lack of space for its own files as volumes.NoStaging.
+	Default bool
 
+	// SkipQuiet lets Take leave out Freeze if no file changes between two passes. NoFreezer says that Freeze would fail, so that
+	// only such a snapshot can succeed.
+	SkipQuiet, NoFreezer bool
+	// MaxLastPass, unless it is 0, makes Take fail with volumes.LongPause instead of calling Freeze, if the pass before took longer.
+	MaxLastPass time.Duration
 	// Freeze stops all writers. Take calls it at most once, for Frozen, and always calls thaw afterwards. If thaw fails, the
 	// writers may have run, and Take fails. Without Freeze, Frozen is the same as Stopped. The caller limits the pause.
 	Freeze func(ctx context.Context) (thaw func() error, err error)
@@ -63,10 +73,27 @@ type volume struct {
 // Take makes a snapshot of each source, and creates the repositories that don't exist. The snapshots are one point in
 // time, unless they are Live. After an error, some of them may exist.
 func Take(ctx context.Context, sources []Source, o TakeOptions) ([]volumes.Snapshot, error) {
+	all, err := take(ctx, sources, o)
+	if o.Default && (errors.As(err, new(ownDiskFull)) || diskspace.IsFull(err)) {
+		return nil, kopiarepo.Fail(volumes.NoStaging, "%w", err)
+	}
+	return all, err
+}
+
+func take(ctx context.Context, sources []Source, o TakeOptions) ([]volumes.Snapshot, error) {
 	if o.Consistency != volumes.Frozen && o.Consistency != volumes.Live && o.Consistency != volumes.Stopped {
 		return nil, fmt.Errorf("the consistency %q is unknown", o.Consistency)
 	}
 	t := taking{TakeOptions: o, meter: &pipeline.Meter{Report: o.Progress}}
+	t.meter.Begin("looking for changes", 0)
+	if all, err := t.unchanged(ctx, sources); err != nil || all != nil {
+		return all, err
+	}
+	if o.NoFreezer {
+		if err := t.requireQuiet(ctx, sources); err != nil {
+			return nil, err
+		}
+	}
 	t.meter.Begin("opening the repository", 0)
 	defer t.close(ctx)
 	if err := t.open(ctx, sources); err != nil {
@@ -106,6 +133,9 @@ func (t *taking) open(ctx context.Context, sources []Source) (err error) {
 	for _, source := range sources {
 		v := &volume{Source: source, scratch: t.scratch, meter: t.meter}
 		v.room = &room{dir: source.StateDir, minFree: t.MinFree, credit: listingCredit}
+		if t.Default {
+			v.room.credit = 0
+		}
 		if v.to, err = kopiarepo.NewUploader(ctx, source.Repository, t.ReadBack); err != nil {
 			return err
 		}
@@ -161,10 +191,11 @@ func (t *taking) read(ctx context.Context) error {
 		_, err := t.scan(ctx, kind)
 		return err
 	}
-	if err := t.approach(ctx); err != nil {
-		return err
+	quiet, err := t.approach(ctx)
+	if err == nil && !quiet {
+		err = t.freeze(ctx)
 	}
-	if err := t.freeze(ctx); err != nil {
+	if err != nil {
 		return err
 	}
 	t.meter.Begin("uploading the rest", 0)
@@ -177,34 +208,44 @@ func (t *taking) read(ctx context.Context) error {
 }
 
 // approach does all that is possible while the tasks run. Each pass handles what has changed during the one before, so
-// the passes get shorter, and the frozen one is the shortest.
-func (t *taking) approach(ctx context.Context) error {
+// the passes get shorter, and the frozen one is the shortest. quiet is true if the listings are one point in time already.
+func (t *taking) approach(ctx context.Context) (quiet bool, err error) {
 	const maxPasses, short = 4, 50 * time.Millisecond
 	took, err := t.scan(ctx, uploading)
 	if err == nil && took > time.Minute {
 		took, err = t.scan(ctx, uploading)
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	for _, v := range t.volumes {
 		// A full or unreachable repository shows before the pause. If the pause fails, the next Take has a head start.
 		if err := v.to.Flush(ctx); err != nil {
-			return err
+			return false, err
 		}
 		v.listing.save(v.statePath)
 	}
 	if err := t.prepare(ctx); err != nil {
-		return err
+		return false, err
 	}
 	t.meter.Begin("preparing the pause", 0)
 	for range maxPasses {
-		before := took
-		if took, err = t.scan(ctx, spooling); err != nil || took < short || took > before*3/4 {
+		before, found, began := took, t.fingerprints(), time.Now()
+		if took, err = t.scan(ctx, spooling); err != nil {
+			return false, err
+		}
+		if t.SkipQuiet && found != "" && found == t.fingerprints() {
+			t.time = began
+			return true, nil
+		}
+		if took < short || took > before*3/4 {
 			break
 		}
 	}
-	return err
+	if t.MaxLastPass > 0 && took > t.MaxLastPass {
+		return false, kopiarepo.Fail(volumes.LongPause, "the last pass before the pause took %v", took)
+	}
+	return false, nil
 }
 
 // freeze runs the frozen pass.
@@ -224,10 +265,11 @@ func (t *taking) freeze(ctx context.Context) error {
 
 // commit writes a volume's directories and its manifest.
 func (t *taking) commit(ctx context.Context, v *volume) (volumes.Snapshot, error) {
-	about := volumes.Snapshot{Point: t.Point, Time: t.time.UTC().Round(0), Pause: t.pause, Data: v.Data, Descent: v.Descent}
+	about := volumes.Snapshot{Point: t.Point, Time: t.time.UTC().Round(0), Pause: t.pause, Data: v.Data, Descent: v.Descent, Default: t.Default}
 	s, err := v.to.Commit(ctx, v.listing.each, about, t.Consistency == volumes.Live)
 	if err == nil {
 		v.listing.save(v.statePath)
+		v.saveProof(s.ID)
 	}
 	return s, err
 }

@@ -21,6 +21,8 @@ const (
 	ForCopy                       // a restored or moved volume, and the scratch files of a snapshot
 	ForSnapshot                   // the data in a repository of snapshots
 	ForIndex                      // the rest of a repository. To delete snapshots, kopia must first write some indexes
+	ForStaging                    // the scratch files of a snapshot that no user has asked for
+	ForDefault                    // the data of such snapshots in a repository; see Budget
 )
 
 // Floor returns the shared space that work must leave free on a disk. headroom is the agent's --gc_disk_headroom. held is all that
@@ -28,7 +30,7 @@ const (
 func (p Purpose) Floor(disk diskspace.Space, headroom float64, shared Use, held *Use) (floor Use) {
 	unit, size := unitOf(Disk{Space: disk}), Use{int64(disk.Bytes), int64(disk.Inodes)}
 	for _, of := range dimensions {
-		*of(&floor) = p.forTasks(shortUntil*(*of(&unit)), int64(headroom*float64(*of(&size))))
+		*of(&floor) = p.forTasks(*of(&unit), int64(headroom*float64(*of(&size))))
 		if held != nil {
 			*of(&floor) = max(*of(&floor), p.forOtherTenants(*of(held), *of(&shared), *of(&unit)))
 		}
@@ -36,9 +38,14 @@ func (p Purpose) Floor(disk diskspace.Space, headroom float64, shared Use, held 
 	return floor
 }
 
-// forTasks returns what the work must leave to running tasks. notShort is the shared space that ends a shortage.
-func (p Purpose) forTasks(notShort, headroom int64) int64 {
+// forTasks returns what the work must leave to running tasks.
+func (p Purpose) forTasks(unit, headroom int64) int64 {
+	notShort := shortUntil * unit // the shared space that ends a shortage
 	switch p {
+	case ForStaging:
+		return notShort + unit
+	case ForDefault: // New reservations must still be pledged.
+		return max(pledgeAbove*unit, headroom)
 	case ForLaunch, ForCopy:
 		return notShort
 	case ForVolume:
@@ -62,7 +69,7 @@ func (p Purpose) forOtherTenants(held, shared, unit int64) int64 {
 		return floor
 	case ForImage, ForBundle: // These stop later, so that a tenant can still replace the task that has used up its share.
 		return min(floor, shareBelow/2*unit)
-	case ForImport, ForCopy, ForSnapshot: // These stop earlier, so that they never get a task of their tenant frozen.
+	case ForImport, ForCopy, ForSnapshot, ForStaging: // These stop earlier, so that they never get a task of their tenant frozen.
 		return min(floor/3*4, (shareBelow+1)*unit)
 	default:
 		return 0

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"runtime"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -115,6 +116,9 @@ func (w *worker) perform(ctx context.Context) ([]volumes.Snapshot, error) {
 		if err != nil {
 			return nil, err
 		}
+		if s.Take != nil && s.Take.Default {
+			blobs.MarkDefault()
+		}
 		repositories = append(repositories, kopiarepo.Repository{Storage: blobs, Password: a.Password, FormerPasswords: a.FormerPasswords})
 	}
 	one := func(s volumes.Snapshot, err error) ([]volumes.Snapshot, error) { return []volumes.Snapshot{s}, err }
@@ -136,6 +140,9 @@ func (w *worker) perform(ctx context.Context) ([]volumes.Snapshot, error) {
 	}
 }
 
+// pauseProcs is how many CPUs a worker may use while tasks are frozen. Hashing the changed files takes most of a long pause.
+const pauseProcs = 8
+
 func (w *worker) take(ctx context.Context, t *volumes.Take, repositories []kopiarepo.Repository) ([]volumes.Snapshot, error) {
 	var sources []snapshot.Source
 	for i, p := range w.Places {
@@ -143,16 +150,24 @@ func (w *worker) take(ctx context.Context, t *volumes.Take, repositories []kopia
 		if i < len(t.Descents) {
 			source.Descent = t.Descents[i]
 		}
+		if i < len(t.Unless) && len(t.Hooks) == 0 { // a hook may write what the task has only in memory
+			source.Unless = t.Unless[i]
+		}
 		sources = append(sources, source)
 	}
 	options := snapshot.TakeOptions{
 		Consistency: t.Consistency, Point: t.Point, ReadBack: t.ReadBack,
 		ScratchDir: w.ScratchDir, MinFree: w.MinFree, Progress: w.progress,
+		Default: t.Default, SkipQuiet: t.Default && len(t.Hooks) == 0, NoFreezer: w.NoFreezer, MaxLastPass: w.MaxLastPass,
 	}
 	if w.ScratchDir != "" {
 		options.Prepare = func(ctx context.Context) error { return w.call(ctx, operation.Prepare) }
 		options.Freeze = func(freezing context.Context) (thaw func() error, err error) {
-			return func() error { return w.call(ctx, operation.Thaw) }, w.call(freezing, operation.Freeze)
+			procs := runtime.GOMAXPROCS(min(runtime.NumCPU(), pauseProcs))
+			return func() error {
+				defer runtime.GOMAXPROCS(procs)
+				return w.call(ctx, operation.Thaw)
+			}, w.call(freezing, operation.Freeze)
 		}
 	}
 	return snapshot.Take(ctx, sources, options)

@@ -38,13 +38,14 @@ const (
 type origin struct {
 	Data volumes.Identity `json:"data,omitzero"`
 	volumes.Descent
+	Default bool `json:"default,omitempty"`
 }
 
 // Records calls visit for each file of a snapshot, in the order of ComparePaths.
 type Records func(visit func(*Record) error) error
 
-// Commit makes a snapshot of files whose chunks were put. s has its Point, Time, Pause, Data and Descent, and the result has the
-// rest too. live says that tasks wrote meanwhile.
+// Commit makes a snapshot of files whose chunks were put. s has its Point, Time, Pause, Data, Descent and Default, and the result
+// has the rest too. live says that tasks wrote meanwhile.
 func (u *Uploader) Commit(ctx context.Context, files Records, s volumes.Snapshot, live bool) (volumes.Snapshot, error) {
 	root, totals, err := u.putTree(ctx, files)
 	if err != nil {
@@ -67,7 +68,7 @@ func (u *Uploader) putManifest(ctx context.Context, root *kopia.DirEntry, s volu
 		Tags:  map[string]string{pointTag: s.Point, sentTag: strconv.FormatInt(s.SentBytes, 10), pauseTag: s.Pause.String()},
 		Pins:  []string{"mezzo"}, // so that the program kopia never expires the snapshot
 	}
-	about, err := json.Marshal(origin{s.Data, s.Descent})
+	about, err := json.Marshal(origin{s.Data, s.Descent, s.Default})
 	if err != nil {
 		return s, err
 	}
@@ -169,7 +170,7 @@ func (s *session) catalog(ctx context.Context) (c catalog, err error) {
 		}
 		c.snapshots = append(c.snapshots, stored{
 			Snapshot: volumes.Snapshot{ID: e.ID, Point: point, Time: m.StartTime.ToTime().UTC(), Bytes: m.Stats.TotalFileSize,
-				Files: int64(m.Stats.TotalFileCount), SentBytes: sent, Pause: pause, Data: from.Data, Descent: from.Descent},
+				Files: int64(m.Stats.TotalFileCount), SentBytes: sent, Pause: pause, Data: from.Data, Descent: from.Descent, Default: from.Default},
 			root: m.RootEntry, live: m.IncompleteReason != "", foreign: !ours, chunk: e.chunk, alone: e.alone,
 		})
 	}
