@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/resources"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/sizing"
@@ -40,8 +41,53 @@ func (w *world) checkNothingIsLeft() {
 	}
 }
 
+// checkModel fails if one of the invariants 1 to 7 of package state is broken. The other checks of this file cover the rest.
+func (w *world) checkModel() {
+	seen := map[string]bool{}
+	w.core.store.EachServiceAndOneOff(func(s *state.Service) {
+		holds := func(invariant int, ok bool) {
+			if !ok {
+				w.fatalf("%s/%s breaks invariant %d of package state", s.Project, s.Name, invariant)
+			}
+		}
+		holds(1, ascends(s.Versions, func(v *state.Version) uint64 { return v.Number }))
+		holds(1, s.Versions[len(s.Versions)-1].Number <= s.LastVersion)
+		holds(1, s.Current != nil && s.Current == s.Version(s.CurrentNumber))
+		holds(1, s.StableNumber == 0 || s.Stable() != nil)
+		holds(1, ascends(s.Slots, func(sl *state.Slot) uint64 { return sl.ID }))
+		holds(1, ascends(s.Runs, func(r *state.Run) uint64 { return r.Number }))
+		numbers := map[[2]uint64]bool{}
+		for _, sl := range s.Slots {
+			if number := [2]uint64{sl.Run, uint64(sl.Number)}; !sl.Retired {
+				holds(3, !numbers[number])
+				numbers[number] = true
+			}
+			holds(4, sl.Want.Kind == state.WantNothing || !sl.Retired && !s.Removed && !s.Stopped())
+			holds(7, sl.Turn <= s.Rollout.ID)
+			holds(2, slices.IsSortedFunc(sl.Tasks, func(a, b *state.Task) int { return a.Launched.Compare(b.Launched) }))
+			for _, t := range sl.Tasks {
+				holds(1, t.Version != nil && t.Version == s.Version(t.VersionNumber))
+				holds(2, t.Slot == sl && !seen[t.ID] && t.State != v1.TaskState_TASK_FINISHED && t.State != v1.TaskState_TASK_FAILED)
+				seen[t.ID] = true
+				holds(5, sl.Agent == "" || t.Agent == sl.Agent)
+				holds(6, t.Ready.IsZero() || t.State == v1.TaskState_TASK_RUNNING)
+			}
+		}
+	})
+}
+
+func ascends[T any](all []T, number func(T) uint64) bool {
+	for i := 1; i < len(all); i++ {
+		if number(all[i-1]) >= number(all[i]) {
+			return false
+		}
+	}
+	return true
+}
+
 // checkIndexes fails if the lists and sums of the store disagree with its slots, or keep something that is gone.
 func (w *world) checkIndexes() {
+	w.checkModel()
 	st := w.core.store
 	expect := func(ok bool, what, of string) {
 		if !ok {
@@ -57,7 +103,6 @@ func (w *world) checkIndexes() {
 		for _, t := range s.AllTasks() {
 			tasks[t.ID] = t
 			byVersion[t.Version]++
-			expect(t.Version == s.Version(t.VersionNumber), "version", t.ID)
 			expect(t.Node == st.Cluster.Nodes[t.Agent] && t.Node.Tasks[t], "agent", t.ID)
 			for _, name := range t.Volumes() {
 				expect(st.Volumes[name].Tasks[t], "volumes", t.ID)

@@ -53,6 +53,23 @@
 // else: [Phase.Held] only delays a change of version, and [Service.RequeueIfJournalFull] only spreads a large change
 // over several calls of Flush.
 //
+// # Invariants
+//
+// These hold after each Flush. Every history of package core checks them as it goes (invariants_test.go there).
+//
+//  1. A service's versions are sorted by number, and none is above LastVersion. They include the current one, the stable one, and
+//     that of each task. Its slots and its runs are sorted too.
+//  2. A task is in exactly one slot, and has not ended. A slot lists its tasks in the order of their launches.
+//  3. Two slots of a service or of one run have the same number only if one of them is retired.
+//  4. A retired slot wants no task, and neither does a slot of a removed or stopped service.
+//  5. A slot of a global service has tasks only on its own agent.
+//  6. A task is ready only while it runs.
+//  7. A slot's turn is not from a later rollout than the service's latest.
+//  8. Store.Tasks, Node.Tasks, Node.Used, Version.Tasks, Volume.Tasks and Volume.Users are what follows from the slots and the
+//     versions. No index keeps a service or a task that is gone.
+//  9. The records are the model: Load builds the same one from them.
+//  10. Nothing is left to do: to reconcile every service again has no effect.
+//
 // # Example: one replica, from submission to failover
 //
 // A user runs `mezzo up` for the project "shop", whose service "web" needs one replica.
