@@ -26,7 +26,7 @@ func TestVolumeStates(t *testing.T) {
 		   "last": {"time": "2020-01-01T00:00:00Z", "bytes": 1024}}},
 		 {"name": "near", "protection": {"state": "at_risk", "last": {"time": "2020-01-01T00:00:00Z", "same_machine": true}}},
 		 {"name": "odd", "pinned": true, "protection": {"state": "of a later release"}},
-		 {"name": "plain", "protection": {"state": "unprotected"},
+		 {"name": "plain", "protection": {"state": "off"},
 		  "transfer": {"kind": "move", "phase": "copying", "to": "host2", "done_bytes": 1, "total_bytes": 4},
 		  "old_copies": [{"name": "plain@7", "host": "host3", "bytes": 3072, "set_aside": "2020-01-01T00:00:00Z", "newer": true}]}]}`)
 	})
@@ -36,7 +36,7 @@ func TestVolumeStates(t *testing.T) {
 		`late .* 1KiB +overdue \(\d+\w+ ago\) .* it is late; last error: the bucket is full`,
 		`near .* only on its own machine \(`,
 		`odd .* unknown .* pinned: a drain does not move it`,
-		`plain .* unprotected .* move to host2: copying \(25%\)`,
+		`plain .* off .* move to host2: copying \(25%\)`,
 		`host3 +plain@7 .* old copy +3KiB .* has NEWER DATA than plain`,
 	} {
 		if !regexp.MustCompile(want).MatchString(r.stdout) {

@@ -58,6 +58,7 @@ const (
 
 	// In the findings about one volume, VOLUME and TEAM are replaced by their names.
 	fixSnapshot    = "Then run `mezzo volumes snapshot VOLUME --team TEAM`."
+	fixDisposable  = "If the data is disposable, run `mezzo volumes protect --off VOLUME --team TEAM`, or use --all."
 	fixVolumeError = "Remove the cause that the message names; see docs/guides/snapshots.md. " + fixSnapshot
 	fixOwnMachine  = "If the team can use no other machine, an admin can start or add one, or set a bucket with " +
 		"`mezzo admin repository set`. " + fixSnapshot
@@ -230,9 +231,15 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"network.problem": {
 		"Some tasks can't be reached through the cluster network.",
 		"Do what the agent's message says. `mezzo network problems` shows whether it has helped."},
-	"volume.unprotected": {
+	"volume.no_machine": {
 		"If its machine or its disk dies, the data is lost.",
-		"Run `mezzo volumes protect --all --team TEAM`. For disposable data, `mezzo volumes protect --off VOLUME` ends this warning."},
+		"Start or add another machine, or set a bucket with `mezzo admin repository set`. " + fixDisposable},
+	"volume.no_space": {
+		"It gets no new snapshots. If its machine dies, its recent data is lost, or all of it.",
+		"Free the disk space that the message names, add a machine, or set a bucket with `mezzo admin repository set`. " + fixSnapshot},
+	"volume.no_freezer": {
+		"It gets no snapshots while a task writes to it. If its machine dies, its recent data is lost, or all of it.",
+		"Give its agent a cgroup freezer, as the message says. " + fixSnapshot},
 	"volume.overdue": {
 		"If its machine dies, you lose more data than its schedule allows.",
 		fixVolumeError},

@@ -5,12 +5,10 @@ import (
 	"strings"
 
 	"mezzo/api/mezzo/views"
-	"mezzo/internal/sorted"
 )
 
-// volumes judges the snapshots and the copies of volumes. Each team gets one finding for all its volumes without snapshots.
+// volumes judges the snapshots and the copies of volumes. The volumes with default snapshots share one finding for each cause.
 func (j *judge) volumes(all []views.Volume) {
-	unprotected := map[string][]string{} // by team
 	placed, protected := 0, 0
 	for _, v := range all {
 		title := v.Name + " of team " + v.Team
@@ -19,29 +17,31 @@ func (j *judge) volumes(all []views.Volume) {
 			continue
 		}
 		placed++
-		switch v.Protection {
-		case views.VolumeProtected:
+		switch {
+		case v.Protection == views.VolumeProtected:
 			protected++
-		case views.VolumePending:
-		case views.VolumeUnprotected:
-			if !v.Waived {
-				unprotected[v.Team] = append(unprotected[v.Team], v.Name)
-			}
-		case views.VolumeOverdue:
-			j.failingVolume("volume.overdue", title, &v)
-		case views.VolumeOwnMachine, views.VolumeAtRisk:
-			j.failingVolume("volume.at_risk", title, &v)
-		default:
+		case v.Failing() && !v.ByDefault:
+			j.failingVolume(title, &v)
+		case v.Protection == views.VolumeUnknown || v.Protection == "":
 			j.add(Warning, "check.incomplete", "", v.ID, "the snapshots of the volume %s: their state is unknown", title)
 		}
 	}
-	for _, team := range sorted.Keys(unprotected) {
-		names := unprotected[team]
-		j.add(Warning, "volume.unprotected", "", team, "team %s has %s without snapshots: %s", team, count(len(names), "volume"), someOf(names))
+	for _, gap := range views.DefaultGaps(all, func(*views.Volume) bool { return true }) {
+		title := gap.Volumes[0].Name + " of team " + gap.Volumes[0].Team
+		if more := len(gap.Volumes) - 1; more > 0 {
+			title += ", and " + count(more, "more volume")
+		}
+		j.failingVolume(title, gap.Volumes[0])
 	}
 	if placed > 0 {
 		j.saw("volume", "%d of %d protected", protected, placed)
 	}
+}
+
+// failingIDs has the finding for each state for which views.Volume.Failing is true.
+var failingIDs = map[views.VolumeProtection]string{
+	views.VolumeOverdue: "volume.overdue", views.VolumeAtRisk: "volume.at_risk", views.VolumeOwnMachine: "volume.at_risk",
+	views.VolumeNoMachine: "volume.no_machine", views.VolumeNoSpace: "volume.no_space", views.VolumeNoFreezer: "volume.no_freezer",
 }
 
 // copies reports the copies with data that a service may miss. A copy that belongs to no project is left out, because a framework may
@@ -60,7 +60,8 @@ func (j *judge) copies(title string, v *views.Volume) {
 }
 
 // failingVolume reports a volume that lacks a good snapshot elsewhere, with the fix for its cause.
-func (j *judge) failingVolume(id, title string, v *views.Volume) {
+func (j *judge) failingVolume(title string, v *views.Volume) {
+	id := failingIDs[v.Protection]
 	why, fix := cmp.Or(v.Advice, v.Protection.Words()), kinds[id].fix
 	if !strings.Contains(why, v.Error) {
 		why += "; " + v.Error

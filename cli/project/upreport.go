@@ -83,7 +83,7 @@ func printPlan(w io.Writer, plan *services.Plan) {
 		case d.Old == "":
 			rows = append(rows, [2]string{"+ " + name, output.OneLine(d.New)})
 		case d.New == "":
-			rows = append(rows, [2]string{"- " + name, "the file no longer asks for them; the existing ones are kept"})
+			rows = append(rows, [2]string{"- " + name, "the default applies again; the existing ones are kept"})
 		default:
 			rows = append(rows, [2]string{"~ " + name, output.OneLine(d.Old + " -> " + d.New)})
 		}

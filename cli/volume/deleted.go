@@ -135,7 +135,8 @@ func purgeVolumeCommand(d cmdutil.Deps) *cobra.Command {
 		Use:   "purge [VOLUME|COPY]...",
 		Short: "Erase deleted volumes now, to free their disk space",
 		Long: `Delete the data of deleted volumes now, instead of after seven days, and wait until the disk space
-is free. This can't be undone. It never touches a volume that exists, or any snapshot.
+is free. This can't be undone. Their default snapshots go too. It never touches a volume that
+exists, or a snapshot that somebody has asked for.
 
 VOLUME stands for all deleted copies with that name. In a terminal, the command asks first.`,
 		Example: "  mezzo volumes purge shop_data\n  mezzo volumes purge --all --yes",

@@ -57,20 +57,18 @@ func (f *policyFlags) change(old *spec.SnapshotPolicy) (p spec.SnapshotPolicy, e
 func protectCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "protect [VOLUME...]",
-		Short: "Take snapshots of volumes on a schedule, or stop that",
-		Long: `Take snapshots of volumes on a schedule, while their services run. The first one is taken at once.
-They go to the cluster's bucket, or else to another machine. A flag that you leave out keeps its present value.
+		Short: "Change the schedule of snapshots, or turn them off",
+		Long: `Every volume gets hourly snapshots by default. This command sets a policy instead, whose snapshots have
+no disk budget, and outlive their volume. A flag that you leave out keeps its present value.
 
 --all sets the default for all volumes of your team, also for future ones.
-A command for one volume overrides its Compose file, and the file overrides the team's default.
+If a Compose file sets the snapshots of a volume, the next mezzo up restores that setting.
 
---off stops the scheduled snapshots. Existing snapshots are kept until you remove them with mezzo
-volumes snapshots rm. With --all, it removes only the team's default.
+--off stops the scheduled snapshots. It keeps the existing ones; mezzo volumes snapshots rm removes them.
 
 --keep 3,24h,7d,4w keeps the last 3 snapshots, and the last one of each of 24 hours, 7 days and 4 weeks
 that have one; mo stands for months. docs/guides/snapshots.md has the details.`,
-		Example: `  mezzo volumes protect shop_data
-  mezzo volumes protect shop_data --every 15m --keep 8,24h,7d,6mo
+		Example: `  mezzo volumes protect shop_data --every 15m --keep 8,24h,7d,6mo
   mezzo volumes protect --all --every 1d
   mezzo volumes protect --off shop_cache
   mezzo volumes protect --reset shop_data`,
@@ -146,7 +144,11 @@ func (f *policyFlags) commands(ctx context.Context, op *cmdutil.Operator, names 
 		if v == nil {
 			return nil, fmt.Errorf("team %s has no volume %q; `mezzo volumes` lists them", catalogue.Team, name)
 		}
-		p, err := f.change(v.Protection.Policy)
+		old := v.Protection.Policy
+		if v.Protection.Source == services.FromDefault { // The masters then keep the retention of an earlier policy.
+			old = nil
+		}
+		p, err := f.change(old)
 		if err != nil {
 			return nil, err
 		}
@@ -192,6 +194,10 @@ func setPolicies(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *c
 		}
 		result.Team, result.Default = answer.Team, answer.Default
 		result.Volumes = append(result.Volumes, answer.Volumes...)
+		result.Warnings = append(result.Warnings, answer.Warnings...)
+	}
+	for _, warning := range result.Warnings {
+		op.Progress("warning: %s", output.OneLine(warning))
 	}
 	if commands[0].Verb == services.Protect {
 		defer cmdutil.WarnAboutRepository(ctx, op.Client, d.Stderr)
@@ -200,7 +206,7 @@ func setPolicies(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *c
 		return op.PrintAny(result)
 	}
 	if commands[0].All {
-		fmt.Fprintf(d.Stdout, "The default of team %s: %s.\n", result.Team, cmp.Or(result.Default.Describe(), "no snapshots"))
+		fmt.Fprintf(d.Stdout, "The default of team %s: %s.\n", result.Team, cmp.Or(result.Default.Describe(), "default snapshots"))
 	}
 	if slices.ContainsFunc(commands, func(c services.SnapshotCommand) bool { return c.Policy != nil && c.Policy.Failover }) {
 		op.Progress("With failover, losing the masters stops the services that write to a volume. " +

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -178,7 +179,7 @@ func printCatalogue(d cmdutil.Deps, op *cmdutil.Operator, catalogue *services.Ca
 	for _, v := range catalogue.Volumes {
 		p, last, where := v.Protection, "", ""
 		if p.Last != nil {
-			last, where = readable.Ago(d.Now(), p.Last.Time), p.Last.Where
+			last, where = readable.Ago(d.Now(), p.Last.AsOf()), p.Last.Where
 		}
 		count := strconv.Itoa(p.Count) + output.OrEmpty(p.Damaged > 0, fmt.Sprintf(" (%d damaged)", p.Damaged))
 		w.Row(v.Name, protectionWord(&v), count, last, where, p.Policy.Describe(), string(p.Source))
@@ -197,15 +198,18 @@ func protectionWord(v *services.VolumeSnapshots) string {
 	if v.Removed {
 		return "removed"
 	}
-	return strings.ReplaceAll(string(v.Protection.State), "_", " ")
+	return views.VolumeProtection(v.Protection.State).Words()
 }
 
 // explainProtection reports what is wrong with a volume's protection, if anything is.
 func explainProtection(op *cmdutil.Operator, v *services.VolumeSnapshots) {
 	p := v.Protection
-	if p.State == services.Overdue || p.State == services.AtRisk {
+	switch p.State {
+	case services.Overdue, services.AtRisk:
 		op.Progress("%s is %s: %s", v.Name, protectionWord(v), output.OneLine(p.Message))
-	} else {
+	case services.Saved, services.NoMachine, services.NoSpace, services.NoFreezer:
+		op.Progress("%s: %s", v.Name, output.OneLine(p.Message))
+	default:
 		p.Message = ""
 	}
 	if p.Error != "" && !strings.Contains(p.Message, p.Error) {
@@ -221,6 +225,8 @@ func printSnapshots(d cmdutil.Deps, op *cmdutil.Operator, v *services.VolumeSnap
 			output.OrEmpty(s.Former && s.Data.ID == "", "without a data ID, and probably of an earlier volume"),
 			output.OrEmpty(s.Discarded, "discarded by a restore"), output.OrEmpty(s.Spared, "kept until the policy is set again"),
 			output.OrEmpty(s.Unproven && !s.Former, "without a data ID, and perhaps of an earlier volume"),
+			output.OrEmpty(!s.Expires.IsZero(), "ends with its deleted volume on "+s.Expires.In(d.Now().Location()).Format(time.DateOnly)),
+			output.OrEmpty(!s.Confirmed.IsZero(), "the volume was still the same "+readable.Ago(d.Now(), s.Confirmed)),
 			output.OrEmpty(s.Unreachable, "can't be reached"),
 			output.OrEmpty(s.SameMachine, "on the volume's own machine"), output.Clip(s.Error, 80),
 		}

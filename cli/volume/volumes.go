@@ -31,8 +31,8 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		Use:   "volumes",
 		Short: "List the volumes on agents; move, restore, export, remove or undelete one",
 		Long: `List the volumes on agents, with their size, the age of their last good snapshot, and the
-tasks that use them. SNAPSHOT says "unprotected", "overdue", "at risk" or "only on its own
-machine" if a volume could not be restored reliably. NOTE shows errors and moves in progress.
+tasks that use them. SNAPSHOT says more than the age, such as "off" or "overdue", if a volume
+could not be restored reliably. NOTE shows errors and moves in progress.
 
 Volumes come from mezzo up and mezzo run -v NAME:/path. They remain after the tasks have
 ended, until you remove them. For a disconnected agent, only the volumes of your projects
@@ -240,7 +240,7 @@ func dockerVolume(a *views.Agent, v *agent.Response_GetVolumes_Volume) views.Vol
 	row := views.Volume{
 		ID: strings.Join([]string{a.ID, v.GetPrincipal(), v.GetRole(), v.GetName()}, "/"), Name: v.GetName(), State: views.VolumeUnused,
 		Role: v.GetRole(), Principal: v.GetPrincipal(), Agent: a.ID, Host: a.Host, UsedBy: []views.Ref{},
-		Team: teams.Of(v.GetPrincipal()), Protection: views.VolumeUnprotected, Unmanaged: true,
+		Team: teams.Of(v.GetPrincipal()), Protection: views.VolumeOff, Unmanaged: true,
 	}
 	if v.SizeBytes != nil {
 		row.UsedBytes = new(float64(v.GetSizeBytes()))

@@ -42,7 +42,7 @@ func volumeOf(v *services.Volume) api.Volume {
 	if v.UsedBytes != nil {
 		out.UsedBytes, out.Measured = new(float64(*v.UsedBytes)), v.Measured
 	} else if last := v.Protection.Last; last != nil {
-		out.UsedBytes, out.Measured = new(float64(last.Bytes)), last.Time
+		out.UsedBytes, out.Measured = new(float64(last.Bytes)), last.AsOf()
 	}
 	if t := v.Transfer; t != nil {
 		out.Moving = true
@@ -68,7 +68,7 @@ func loneCopyOf(old *services.OldCopy) api.Volume {
 	out := api.Volume{
 		ID: strings.Join([]string{old.Team, old.Project, old.Name, old.AgentID}, "/"), Name: old.Name, State: api.VolumeUnclaimed,
 		Project: old.Project, Team: old.Team, Role: old.Team, Agent: old.AgentID, Host: old.Host, UsedBy: []api.Ref{},
-		Data: api.VolumeData(old.Data), Protection: api.VolumeUnprotected, Waived: true, Copy: new(copyOf(old)),
+		Data: api.VolumeData(old.Data), Protection: api.VolumeOff, Copy: new(copyOf(old)),
 		StoredName: old.StoredName, Aliases: old.Aliases[:min(len(old.Aliases), maxUsers)],
 	}
 	if old.Kind == services.Deleted {
@@ -81,17 +81,18 @@ func loneCopyOf(old *services.OldCopy) api.Volume {
 }
 
 var protections = map[services.ProtectionState]api.VolumeProtection{
-	services.Protected: api.VolumeProtected, services.Pending: api.VolumePending, services.Unprotected: api.VolumeUnprotected,
-	services.Overdue: api.VolumeOverdue, services.AtRisk: api.VolumeAtRisk,
+	services.Protected: api.VolumeProtected, services.Pending: api.VolumePending, services.Off: api.VolumeOff,
+	services.Overdue: api.VolumeOverdue, services.AtRisk: api.VolumeAtRisk, services.Saved: api.VolumeSaved,
+	services.NoMachine: api.VolumeNoMachine, services.NoSpace: api.VolumeNoSpace, services.NoFreezer: api.VolumeNoFreezer,
 }
 
 func showProtection(out *api.Volume, p *services.Protection) {
 	out.Protection = cmp.Or(protections[p.State], api.VolumeUnknown)
 	out.Advice, out.Error = readable.Cut(p.Message, maxMessageBytes), readable.Cut(p.Error, maxMessageBytes)
 	out.Schedule = p.Policy.Describe()
-	out.Waived = p.Policy != nil && p.Policy.Off
+	out.ByDefault = p.Source == services.FromDefault
 	if p.Last != nil {
-		out.Snapshot, out.Store = p.Last.Time, p.Last.Where
+		out.Snapshot, out.Store = p.Last.AsOf(), p.Last.Where
 		if p.Last.SameMachine && p.State == services.AtRisk {
 			out.Protection = api.VolumeOwnMachine
 		}

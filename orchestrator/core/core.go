@@ -140,6 +140,8 @@ func (c *Core) Handle(now time.Time, ev event.Event) {
 
 	case event.Bucket:
 		c.volumes.Snapshots.SetBucket(ev.S3)
+	case event.Upgraded:
+		c.volumes.Snapshots.EnableDefault()
 	case event.Inventory:
 		c.volumes.SetInventory(ev.Agent, ev.Copies)
 	case event.Unread:

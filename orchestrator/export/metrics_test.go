@@ -65,7 +65,7 @@ func TestVolumeMetrics(t *testing.T) {
 	prom.ServeOnly(w, httptest.NewRequest(http.MethodGet, "/", nil), VolumeMetrics([]api.Volume{
 		{Name: "late", AgentID: "a", UsedBytes: new(int64(5)), OldCopies: []api.OldCopy{{}, {Newer: true}},
 			Protection: api.Protection{State: api.Overdue, Last: last, Error: "full"}},
-		{Name: "cache", AgentID: "a", Protection: api.Protection{State: api.Unprotected, Policy: &spec.SnapshotPolicy{Off: true}}},
+		{Name: "cache", AgentID: "a", Protection: api.Protection{State: api.Off, Policy: &spec.SnapshotPolicy{Off: true}}},
 		{Name: "odd", AgentID: "a"},
 		{Name: "unplaced"},
 	}))

@@ -109,13 +109,18 @@ func (set *Set) Release(ctx context.Context, c access.Caller, team string) error
 		}
 		controller := one.core.Snapshots(time.Now())
 		for _, name := range controller.Owned() { // A later team of that name would get the same key.
-			owned = append(owned, "snapshots of "+one.core.CurrentName(name)+" (`mezzo volumes snapshots rm --all` deletes them)")
+			if !controller.Vanishing(name) {
+				owned = append(owned, "snapshots of "+one.core.CurrentName(name)+" (`mezzo volumes snapshots rm --all` deletes them)")
+			}
 		}
 		if len(owned) > 0 {
 			slices.Sort(owned)
 			owned = slices.Compact(owned)
 			return fmt.Errorf("the team %s still owns %.500s; remove each with `mezzo down`, `mezzo kill` or the `rm` of its kind, "+
 				"and --team %[1]s: %[3]w", team, strings.Join(owned, ", "), errs.Conflict)
+		}
+		if len(controller.Owned()) > 0 { // They follow their purged volumes.
+			return fmt.Errorf("the last snapshots of the team %s are being deleted; try again in a moment: %w", team, errs.Unavailable)
 		}
 		controller.Forget()
 		return one.forgetPast(ctx)

@@ -52,6 +52,9 @@ func (set *Set) CommandSnapshots(
 			one.recordVolumes(c, one.projectOfVolumes(command.Volumes), what, command.Volumes...)
 		}
 		answer = one.core.Catalogue(time.Now(), command.Volumes...)
+		if command.Verb == api.Protect || command.Verb == api.Unprotect {
+			answer.Warnings = append(answer.Warnings, controller.Overridden(command.Volumes)...)
+		}
 		return nil
 	})
 	if err == nil && command.Verb == api.ScanSnapshots && command.All {

@@ -171,13 +171,13 @@ groups:
         annotations:
           summary: "The latest run of {{ $labels.project }}/{{ $labels.service }} of team {{ $labels.team }} has failed."
           description: "`mezzo logs PROJECT/JOB` shows its output."
-      - alert: MezzoVolumeUnprotected
-        expr: max by (team, volume) (mezzo_volume_protection{state="unprotected"}) == 1
+      - alert: MezzoVolumesLackSnapshots
+        expr: max by (state) (mezzo_volume_protection{state=~"no_machine|no_space|no_freezer"}) == 1
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "Volume {{ $labels.volume }} of team {{ $labels.team }} gets no snapshots."
-          description: "`mezzo volumes protect VOLUME` starts them. If its data is disposable, `mezzo volumes protect --off VOLUME` ends this alert."
+          summary: "Some volumes get no snapshots: {{ $labels.state }}."
+          description: "`mezzo doctor` names the volumes and the fix."
       - alert: MezzoSnapshotOverdue
         expr: max by (team, volume) (mezzo_volume_protection{state=~"overdue|at_risk|unknown"}) == 1
         for: 10m

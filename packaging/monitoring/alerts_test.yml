@@ -387,19 +387,21 @@ tests:
               description: "Raise the limit, if the task must answer quickly."
   - interval: 1m
     input_series:
-      - series: 'mezzo_volume_protection{team="eng",volume="data",state="unprotected"}'
+      - series: 'mezzo_volume_protection{team="eng",volume="data",state="no_space"}'
+        values: 1x70
+      - series: 'mezzo_volume_protection{team="ops",volume="logs",state="no_space"}'
         values: 1x70
       - series: 'mezzo_volume_protection{team="eng",volume="cache",state="off"}'
         values: 1x70
     alert_rule_test:
-      - {alertname: MezzoVolumeUnprotected, eval_time: 59m, exp_alerts: []}
-      - alertname: MezzoVolumeUnprotected
+      - {alertname: MezzoVolumesLackSnapshots, eval_time: 59m, exp_alerts: []}
+      - alertname: MezzoVolumesLackSnapshots
         eval_time: 61m
         exp_alerts:
-          - exp_labels: {team: "eng", volume: "data", severity: "warning"}
+          - exp_labels: {state: "no_space", severity: "warning"}
             exp_annotations:
-              summary: "Volume data of team eng gets no snapshots."
-              description: "`mezzo volumes protect VOLUME` starts them. If its data is disposable, `mezzo volumes protect --off VOLUME` ends this alert."
+              summary: "Some volumes get no snapshots: no_space."
+              description: "`mezzo doctor` names the volumes and the fix."
   - interval: 1m
     input_series:
       - series: 'mezzo_volume_protection{team="eng",volume="data",state="overdue"}'

@@ -31,13 +31,20 @@ type Protection struct {
 // ProtectionState summarizes a Protection.
 type ProtectionState string
 
-// The states of protection. Only Protected is good.
+// The states of protection.
 const (
-	Protected   ProtectionState = "protected"   // a recent, good snapshot is elsewhere, and a dry run of a recovery succeeds
-	Pending     ProtectionState = "pending"     // it has a policy, and its first snapshot is not late yet
-	Unprotected ProtectionState = "unprotected" // it has no policy; it may have older snapshots
-	Overdue     ProtectionState = "overdue"     // the last good snapshot is older than the policy allows
-	AtRisk      ProtectionState = "at_risk"     // its snapshots are on its own machine, lost or damaged, or a recovery would fail
+	Protected ProtectionState = "protected" // a recent, good snapshot is elsewhere, and a dry run of a recovery succeeds
+	Pending   ProtectionState = "pending"   // it has a policy, and its first snapshot is not late yet
+	Off       ProtectionState = "off"       // a user has turned its snapshots off, or has removed the volume; it may have older snapshots
+	Overdue   ProtectionState = "overdue"   // the last good snapshot is older than the policy allows
+	AtRisk    ProtectionState = "at_risk"   // its snapshots are on its own machine, lost or damaged, or a recovery would fail
+
+	// Only volumes with default snapshots have the following states.
+
+	Saved     ProtectionState = "saved"      // a recent, good snapshot is elsewhere, but a recovery would first need the step in Message
+	NoMachine ProtectionState = "no_machine" // no bucket and no other machine can store its snapshots
+	NoSpace   ProtectionState = "no_space"   // its snapshots would take disk space that is not theirs
+	NoFreezer ProtectionState = "no_freezer" // its agent can't pause its writers
 )
 
 // PolicySource says where a volume's policy comes from.
@@ -49,6 +56,7 @@ const (
 	FromFile    PolicySource = "file"    // the project's file
 	FromTeam    PolicySource = "team"    // `mezzo volumes protect --all`
 	FromTask    PolicySource = "task"    // another volume of the same task, because all of them are one point in time
+	FromDefault PolicySource = "default" // nobody has set a policy
 )
 
 // Activity is the progress of a step.
@@ -70,6 +78,10 @@ type Snapshot struct {
 	// Verified is when all of it was last read back.
 	Verified time.Time `json:"verified,omitzero"`
 	Error    string    `json:"error,omitempty"` // what is damaged
+	// Confirmed is when the volume was last found to equal this snapshot, so that no new one was needed.
+	Confirmed time.Time `json:"confirmed,omitzero"`
+	// Expires is set for a default snapshot of a deleted volume. The snapshot goes then, or when the volume is purged.
+	Expires time.Time `json:"expires,omitzero"`
 	// Manual is set if a user has asked for it. Former is set if it is of an earlier volume with the same name, or lacks the ID
 	// that would tell. Spared is set if the policy may not be meant for it, as after a restore of the masters, until a user sets
 	// the policy again. Retention deletes none of these kinds.
@@ -83,6 +95,14 @@ type Snapshot struct {
 	// Unreachable is set if its store is lost. SameMachine is set if it is on the volume's own machine. It is no protection then.
 	Unreachable bool `json:"unreachable,omitempty"`
 	SameMachine bool `json:"same_machine,omitempty"`
+}
+
+// AsOf returns the latest time at which the volume is known to have had the data of the snapshot.
+func (s *Snapshot) AsOf() time.Time {
+	if s.Confirmed.After(s.Time) {
+		return s.Confirmed
+	}
+	return s.Time
 }
 
 // SnapshotState says whether a snapshot can be restored.
@@ -99,13 +119,14 @@ const (
 // Catalogue has the snapshots of a team.
 type Catalogue struct {
 	Team string `json:"team"`
-	// Default is the policy of the team's volumes that have no other.
+	// Default is the policy of the team's volumes that have no other. Without one, they get default snapshots.
 	Default *spec.SnapshotPolicy `json:"default,omitempty"`
 	Volumes []VolumeSnapshots    `json:"volumes"` // sorted by name
 	// OtherTeams is set in the answer to a scan for all volumes. It has the teams that the bucket also has snapshots of, as far as
 	// the caller may see them.
 	OtherTeams []string `json:"other_teams,omitempty"`
-	// Warnings names stores and repositories that could not be listed, so that Volumes may lack their snapshots.
+	// Warnings names stores and repositories that could not be listed, so that Volumes may lack their snapshots. In the answer
+	// to a command for policies, it names the volumes whose files will undo the command.
 	Warnings []string `json:"warnings,omitempty"`
 	// Risks is set in the answer to a dry run, as in a Plan.
 	Risks []string `json:"risks,omitempty"`
@@ -138,7 +159,7 @@ type SnapshotVerb string
 // The verbs. The first three take effect at once. The others add a SnapshotRequest to their one volume.
 const (
 	Protect         SnapshotVerb = "protect"   // sets the policy of the volumes, or with All the team's default
-	Unprotect       SnapshotVerb = "unprotect" // ends the schedule of the volumes, or with All removes the default; snapshots stay
+	Unprotect       SnapshotVerb = "unprotect" // ends the schedule of the volumes, or with All the team's default; snapshots stay
 	ResetPolicy     SnapshotVerb = "reset"     // undoes Protect and Unprotect, so that the file or the default applies again
 	TakeSnapshot    SnapshotVerb = "snapshot"  // takes a snapshot of the volume, and of the other volumes of its tasks
 	VerifySnapshots SnapshotVerb = "verify"    // reads snapshots back: the named ones, all, or else the newest

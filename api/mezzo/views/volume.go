@@ -2,6 +2,8 @@ package views
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
 	"time"
 )
 
@@ -41,10 +43,10 @@ type Volume struct {
 	Protection VolumeProtection `json:"protection"`
 	// Advice explains each Protection but VolumeProtected, and names the fix.
 	Advice string `json:"advice,omitempty"`
-	// Waived is set if a user has switched the volume's snapshots off, so that nothing warns of it.
-	Waived   bool   `json:"waived,omitempty"`
-	Schedule string `json:"schedule,omitempty"` // of its snapshots, such as "every 1h, keep 24h,7d"
-	// Snapshot is the time of its last good snapshot, and Store is the host or the bucket that has it.
+	// ByDefault is set if nobody has given it a policy, so that it gets default snapshots.
+	ByDefault bool   `json:"by_default,omitempty"`
+	Schedule  string `json:"schedule,omitempty"` // of its snapshots, such as "every 1h, keep 24h,7d"
+	// Snapshot is the time up to which its last good snapshot has its data, and Store is the host or the bucket that has it.
 	Snapshot time.Time `json:"snapshot,omitzero"`
 	Store    string    `json:"store,omitempty"`
 	Error    string    `json:"error,omitempty"` // why the latest work on its snapshots has failed
@@ -84,15 +86,22 @@ type VolumeClaim struct {
 // VolumeProtection says whether a volume's data would survive the loss of its machine.
 type VolumeProtection string
 
-// The states of protection. Only VolumeProtected is good.
+// The states of protection.
 const (
-	VolumeProtected   VolumeProtection = "protected"   // a recent, good snapshot is in a bucket or on another machine
-	VolumePending     VolumeProtection = "pending"     // its first snapshot is not late yet
-	VolumeUnprotected VolumeProtection = "unprotected" // it gets no snapshots
-	VolumeOverdue     VolumeProtection = "overdue"     // its last good snapshot is older than its schedule allows
-	VolumeOwnMachine  VolumeProtection = "own_machine" // its snapshots are only on its own machine
-	VolumeAtRisk      VolumeProtection = "at_risk"     // its snapshots are damaged, or their store is lost
-	VolumeUnknown     VolumeProtection = "unknown"     // the scheduler has not reported it
+	VolumeProtected  VolumeProtection = "protected"   // a recent, good snapshot is in a bucket or on another machine
+	VolumePending    VolumeProtection = "pending"     // its first snapshot is not late yet
+	VolumeOff        VolumeProtection = "off"         // it gets no snapshots
+	VolumeOverdue    VolumeProtection = "overdue"     // its last good snapshot is older than its schedule allows
+	VolumeOwnMachine VolumeProtection = "own_machine" // its snapshots are only on its own machine
+	VolumeAtRisk     VolumeProtection = "at_risk"     // its snapshots are damaged, or their store is lost
+	VolumeUnknown    VolumeProtection = "unknown"     // the scheduler has not reported it
+
+	// Only volumes with default snapshots have the following states.
+
+	VolumeSaved     VolumeProtection = "saved"      // it has a recent snapshot elsewhere, but a recovery would first need a user's step
+	VolumeNoMachine VolumeProtection = "no_machine" // no bucket and no other machine can store its snapshots
+	VolumeNoSpace   VolumeProtection = "no_space"   // its snapshots would take disk space that is not theirs
+	VolumeNoFreezer VolumeProtection = "no_freezer" // its agent can't pause its writers
 )
 
 // CopyKind says why no service gets a copy of a volume.
@@ -135,8 +144,41 @@ func (c *OldCopy) Words(hasVolume bool) string {
 }
 
 // Failing reports whether the volume should have a good snapshot elsewhere, and has none.
-func (v *Volume) Failing() bool {
-	return v.Protection == VolumeOverdue || v.Protection == VolumeOwnMachine || v.Protection == VolumeAtRisk
+func (v *Volume) Failing() bool { return slices.Contains(failingStates, v.Protection) }
+
+var failingStates = []VolumeProtection{VolumeNoSpace, VolumeNoFreezer, VolumeOverdue, VolumeAtRisk, VolumeOwnMachine, VolumeNoMachine}
+
+// DefaultGap lists the volumes that default snapshots fail to protect for one reason.
+type DefaultGap struct {
+	Volumes []*Volume // not empty; all have the same Protection
+}
+
+// DefaultGaps groups the failing volumes that get default snapshots and match. One cause usually hits many volumes, and needs
+// attention only once.
+func DefaultGaps(all []Volume, match func(*Volume) bool) (gaps []DefaultGap) {
+	byState := map[VolumeProtection][]*Volume{}
+	for i := range all {
+		if v := &all[i]; v.ByDefault && v.Failing() && match(v) {
+			byState[v.Protection] = append(byState[v.Protection], v)
+		}
+	}
+	for _, state := range failingStates {
+		if len(byState[state]) > 0 {
+			gaps = append(gaps, DefaultGap{byState[state]})
+		}
+	}
+	return gaps
+}
+
+// Title returns a text such as "shop_data and 2 more volumes lack snapshots: no disk space".
+func (g DefaultGap) Title() string {
+	subject := g.Volumes[0].Name + " lacks"
+	if more := len(g.Volumes) - 1; more == 1 {
+		subject = g.Volumes[0].Name + " and 1 more volume lack"
+	} else if more > 1 {
+		subject = fmt.Sprintf("%s and %d more volumes lack", g.Volumes[0].Name, more)
+	}
+	return subject + " snapshots: " + g.Volumes[0].Protection.Words()
 }
 
 // Words returns the state for people.
@@ -146,6 +188,12 @@ func (p VolumeProtection) Words() string {
 		return "only on its own machine"
 	case VolumeAtRisk:
 		return "at risk"
+	case VolumeNoMachine:
+		return "no second machine"
+	case VolumeNoSpace:
+		return "no disk space"
+	case VolumeNoFreezer:
+		return "no freezer"
 	case "":
 		return string(VolumeUnknown)
 	default:

@@ -28,9 +28,7 @@ func Alerts(o ExternalState, failed services.FailedJobs) (all []webhooks.Alert) 
 			all = append(all, x.judgeRelease())
 		}
 	}
-	for i := range o.Volumes {
-		all = append(all, judgeSnapshots(&o.Volumes[i]))
-	}
+	all = append(all, judgeVolumes(o)...)
 	if failed.Count > 0 {
 		all = append(all, judgeOneOffs(failed))
 	}
@@ -117,7 +115,7 @@ func judgeSnapshots(v *api.Volume) webhooks.Alert {
 		}
 	case v.Protection == api.VolumeProtected:
 		a.Title = v.Name + " has a good snapshot again"
-	case v.Protection == api.VolumeUnprotected:
+	case v.Protection == api.VolumeOff:
 		a.Title = v.Name + " no longer gets snapshots"
 	default:
 		a.Verdict = webhooks.Unknown

@@ -59,6 +59,7 @@ func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Atte
 	all.addServices(vis, o.Services, groups)
 	all.addCertificates(vis, o.Services)
 	all.addVolumes(vis, o.Volumes)
+	all.addDefaultSnapshots(vis, o)
 	all.addAccess(vis, o)
 	all.addWaiting(c, vis, o.Services)
 	out := api.Attention{Problems: []api.Problem{}, Kinds: map[string]int{}}

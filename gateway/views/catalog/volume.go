@@ -32,7 +32,7 @@ func (c *Catalog) volumes(vis *Visibility, ofProjects []api.Volume) (all []*volu
 				ID: string(a.src.ID) + "/" + r.ReservedTo() + "/" + r.PersistenceID(), Name: r.PersistenceID(), State: api.VolumeUnused,
 				Role: r.ReservedTo(), Principal: r.Disk().GetPersistence().GetPrincipal(), Agent: string(a.src.ID), Host: a.host,
 				SizeBytes: r.Scalar().Float() * mib, Team: teams.Of(r.Disk().GetPersistence().GetPrincipal()),
-				Protection: api.VolumeUnprotected, Advice: "mezzo takes snapshots only of the volumes of projects and runs",
+				Protection: api.VolumeOff, Advice: "mezzo takes snapshots only of the volumes of projects and runs",
 			}}
 			if v.isIn(a.src.Used) {
 				v.State = api.VolumeInUse
@@ -110,7 +110,7 @@ func (all findings) addVolumes(vis *Visibility, list []api.Volume) {
 			continue
 		}
 		target := api.Ref{Kind: api.KindVolume, ID: v.ID, Name: v.Name, Team: v.Team}
-		if a := judgeSnapshots(v); a.Verdict == webhooks.Bad {
+		if a := judgeSnapshots(v); a.Verdict == webhooks.Bad && !v.ByDefault {
 			all.add(api.VolumeProblem, 0, v.ID, func() api.Problem {
 				return api.Problem{Title: a.Title, Detail: v.Advice, Target: target}
 			})

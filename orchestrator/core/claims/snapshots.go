@@ -25,7 +25,8 @@ import (
 //   - A snapshot store can't be read: the user must agree to start empty.
 //   - Only a deleted volume exists: the plan mentions `mezzo volumes undelete`.
 //
-// An orphan is a volume name without data that has snapshots, or whose snapshots are being searched for.
+// An orphan is a volume name without data that has snapshots, or whose snapshots are being searched for. The default snapshots
+// of a deleted volume don't count, so a project can reset its data without a question.
 func (c *Change) askAboutSnapshots() {
 	deleted := func(own string) (latest *state.Deleted) {
 		for _, d := range c.Store.DeletedOf(own) {
@@ -35,7 +36,7 @@ func (c *Change) askAboutSnapshots() {
 		}
 		return latest
 	}
-	orphans := slices.Concat(c.Volumes.Snapshots.Owned(), c.Volumes.Snapshots.Sought())
+	orphans := slices.Concat(c.Volumes.Snapshots.Lasting(), c.Volumes.Snapshots.Sought())
 	orphans = slices.DeleteFunc(orphans, func(name string) bool { return c.lookup(name).HasData() })
 	sources := c.anonymousAliases(orphans)
 	names := slices.Concat(orphans, sorted.Keys(sources), c.Volumes.UnclaimedNames())
@@ -72,7 +73,7 @@ func (c *Change) askAboutSnapshots() {
 			case (searching || c.Volumes.Snapshots.Scans(row.Name)) && (c.Choice.Keep || !c.Choice.Leave):
 				c.asked[row.Name], c.sought = true, shown
 				c.Refuse(errs.Unavailable, row.Service, "%s", whySought(shown))
-			case c.Volumes.Snapshots.Has(source) || isAwaited(c.lookup(row.Name)) && !c.lookup(row.Name).External:
+			case c.Volumes.Snapshots.HasLasting(source) || isAwaited(c.lookup(row.Name)) && !c.lookup(row.Name).External:
 				c.askToRestore(row, source, d, "although its earlier data has snapshots")
 			case returns && c.lookup(row.Name) == nil:
 				c.askToRestore(row, source, d, "which has been removed")
@@ -128,7 +129,7 @@ func (pl Planner) askAboutNewVolumes(p *proposal.Proposal, next *spec.Service) {
 		case host != "":
 			q.Text = describeUnseen("the job", name, host)
 			p.Ask(q)
-		case pl.Volumes.Snapshots.Has(own):
+		case pl.Volumes.Snapshots.HasLasting(own):
 			q.Text = fmt.Sprintf("the job would start EMPTY in volume %s, although its earlier data has snapshots. "+
 				"To keep the data, first run `mezzo volumes restore %[1]s`", name)
 			p.Ask(q)
@@ -169,7 +170,7 @@ func (c *Change) anonymousAliases(orphans []string) map[string]string {
 	sources := map[string]string{}
 	for _, name := range orphans {
 		for _, s := range c.Volumes.Snapshots.Snapshots(name) {
-			if _, replica := spec.AnonymousOwner(s.Alias); replica > 0 && !s.Former && !c.Volumes.Snapshots.Has(s.Alias) {
+			if _, replica := spec.AnonymousOwner(s.Alias); replica > 0 && !s.Former && !c.Volumes.Snapshots.HasLasting(s.Alias) {
 				sources[s.Alias] = name
 			}
 		}
@@ -195,7 +196,7 @@ func (c *Change) askAboutOrphans(orphans []string, empty []state.Claim) {
 			service = c.after[keeper].Service
 		}
 		switch {
-		case service == "" || !strings.HasPrefix(name, c.project()+"_") || !c.Volumes.Snapshots.Has(name):
+		case service == "" || !strings.HasPrefix(name, c.project()+"_") || !c.Volumes.Snapshots.HasLasting(name):
 		case c.Volumes.Snapshots.OnlyFound(name):
 			c.askToStartEmpty(service, name, fmt.Sprintf("%s may start EMPTY: volume %s has snapshots, and the file lacks it. "+
 				"If it has been renamed, mount it with `name: %[2]s`", service, c.nameAfter(name)))

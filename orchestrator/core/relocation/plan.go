@@ -42,7 +42,7 @@ func (m *Mover) isDoubtful(v *state.Volume) bool {
 // restoreItem returns the item that restores the snapshot s into the volume name. If the snapshot is of another
 // volume, the copy counts as different data, and gets a new data ID when it is installed.
 func restoreItem(name string, s api.Snapshot) transfer.Item {
-	item := transfer.Item{Store: s.Store, TransferVolume: api.TransferVolume{Name: name, Snapshot: s.ID, Time: s.Time, Bytes: s.Bytes}}
+	item := transfer.Item{Store: s.Store, TransferVolume: api.TransferVolume{Name: name, Snapshot: s.ID, Time: s.AsOf(), Bytes: s.Bytes}}
 	if s.Volume != name {
 		item.Source = s.Volume
 	} else {

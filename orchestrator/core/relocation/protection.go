@@ -59,6 +59,9 @@ type verdict struct {
 // fail, for example because no other agent has enough capacity. all maps own names to the results of
 // snapshots.Controller.Protection, and is modified in place. A protected volume becomes AtRisk if its dry run
 // failed, and Pending if it has had none yet or a volume of its group awaits its first snapshot.
+//
+// With default snapshots it becomes Saved instead of AtRisk. Its data is safe, and a service that its file binds to one
+// machine must not raise an alarm that nobody has asked for.
 func (m *Mover) CheckRecoveries(all map[string]*api.Protection) {
 	advanced := false
 	for name, p := range all { // The order does not matter.
@@ -71,6 +74,9 @@ func (m *Mover) CheckRecoveries(all map[string]*api.Protection) {
 		}
 		v := cmp.Or(m.dryRuns.verdicts[name], verdict{api.Pending, "its recovery has had no dry run yet; look again in a moment"})
 		p.State, p.Message = v.state, v.message
+		if p.State == api.AtRisk && p.Source == api.FromDefault {
+			p.State = api.Saved
+		}
 	}
 }
 

@@ -27,11 +27,12 @@ const (
 // volume, so it can contain snapshots of several volumes that had the name one after the other. The exported
 // fields are stored: call save after changing them. Entries and steps are stored as separate records.
 type catalog struct {
-	Policy  *spec.SnapshotPolicy `json:"policy,omitempty"` // set by a command; overrides files and the team's default
+	Policy  *spec.SnapshotPolicy `json:"policy,omitempty"` // set by a command; overrides files, until one is submitted that differs
 	Keep    string               `json:"keep,omitempty"`   // the retention rule that was last applied, such as "24h"
 	Every   spec.Duration        `json:"every,omitempty"`  // the snapshot interval when Keep was applied
 	Created time.Time            `json:"created,omitzero"` // creation time of the volume's record; see identity.go
 	Since   time.Time            `json:"since,omitzero"`   // since when the volume has both data and a schedule, or zero
+	First   time.Time            `json:"first,omitzero"`   // no default snapshot is due earlier; set together with Since
 	Checked time.Time            `json:"checked,omitzero"` // when routine verifications were last planned
 	Soon    bool                 `json:"soon,omitempty"`   // the next snapshot is due now, ahead of the schedule
 	Scan    bool                 `json:"scan,omitempty"`   // the masters were restored, so scan when the pause ends
@@ -39,6 +40,8 @@ type catalog struct {
 
 	Forks   []fork   `json:"forks,omitempty"`   // the volume's restores, newest first; see descent.go
 	Renames []rename `json:"renames,omitempty"` // changes of the data ID, oldest first; see Identify
+
+	Deletions []deletion `json:"deletions,omitempty"` // the deleted volumes that had this name, oldest first; see deletion.go
 
 	// Searches is set while the catalog takes part in the search after a restore of the masters; see search.go.
 	// Asked is how many of search.Stores, from the start, the catalog has added to Repositories.
@@ -58,7 +61,7 @@ type catalog struct {
 	entries    []*entry    // the snapshots, sorted by Sequence, newest first
 	step       *step       // the running step, or nil
 
-	retained string    // the rule that retention last applied; saveEntry clears it, so that retention runs again
+	retained retention // the rule that retention last applied; saveEntry clears it, so that retention runs again
 	missed   time.Time // since when the agent of Current has been silent or inactive, or zero
 	tookLast bool      // the last step was a Take, so upkeep goes before the next scheduled one
 	late     bool      // the snapshot is overdue, and an event has reported that
@@ -80,6 +83,9 @@ type repository struct {
 	// Awaited has the same effect as Owed, until the given time or a successful List. It is set when a store
 	// reports that it contains this repository; see Controller.Found.
 	Awaited time.Time `json:"awaited,omitzero"`
+	// Implicit is set while only default snapshots were sent to the repository, and no scan has asked for it. No plan
+	// then depends on whether it can be listed.
+	Implicit bool `json:"implicit,omitempty"`
 	// Erasures counts the failed Erase steps.
 	Erasures int `json:"erasures,omitempty"`
 	// Sought is set from the start of a scan until the next List ends, successfully or not. Recoveries wait for
@@ -107,6 +113,8 @@ type entry struct {
 	Dated    time.Time         `json:"dated,omitzero"` // Taken before the clock was set back; retention prefers it
 	State    api.SnapshotState `json:"state"`
 	Verified time.Time         `json:"verified,omitzero"` // when a Verify last ended, with success or damage
+	// Confirmed is when a Take last found that the volume still equals the snapshot, or zero.
+	Confirmed time.Time `json:"confirmed,omitzero"`
 	// describes the damage, if State is Damaged
 	Error string `json:"error,omitempty"`
 	// a user asked for it, so retention never deletes it
@@ -117,6 +125,9 @@ type entry struct {
 	Check    bool  `json:"check,omitempty"`    // a Verify is due
 	Mark     int64 `json:"mark,omitempty"`     // the state.Mark of the data when the Take began
 }
+
+// asOf returns the latest time at which the volume is known to have had the data of the snapshot.
+func (e *entry) asOf() time.Time { return latest(e.Taken, e.Confirmed) }
 
 // usable reports whether a restore may try the snapshot. An unverified snapshot qualifies, because a restore
 // checks everything that it reads.
@@ -229,7 +240,7 @@ func (cat *catalog) in(r *repository) []*entry {
 }
 
 func (cat *catalog) saveEntry(e *entry) {
-	cat.retained = ""
+	cat.retained = retention{}
 	cat.controller.cluster.Save(Prefix+"snapshot/"+cat.name+"/"+e.ID, e)
 }
 

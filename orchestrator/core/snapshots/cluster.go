@@ -13,6 +13,8 @@ type Cluster interface {
 	// Now returns the wall time without a monotonic reading, because schedules and retention follow the calendar.
 	Now() time.Time
 	Facts() Facts
+	// HasVolumes reports whether Facts may contain a volume. It is much cheaper than Facts.
+	HasVolumes() bool
 	// HasService reports whether a service exists. If service is empty, it reports whether the project contains
 	// any service.
 	HasService(project, service string) bool

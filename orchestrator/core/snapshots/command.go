@@ -127,9 +127,6 @@ func (c *Controller) setPolicy(cmd api.SnapshotCommand) (done string, err error)
 		return "", fmt.Errorf("name some volumes, or ask for all: %w", errs.Invalid)
 	}
 	if cmd.All {
-		if isOff(p) {
-			p = nil
-		}
 		c.setDefault(p)
 		c.Retry("")
 		return "the team's default for snapshots " + result, nil

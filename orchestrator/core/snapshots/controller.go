@@ -11,6 +11,7 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/mezzo/volumes"
 	"mezzo/internal/sorted"
 )
 
@@ -18,6 +19,7 @@ import (
 //
 //	protect/default               the team's policy
 //	protect/rule/KEY              a policy from a file
+//	protect/told/PROJECT          see Controller.MarkTold
 //	protect/search                the progress of the search after a restore
 //	protect/book/VOLUME           a catalog
 //	protect/snapshot/VOLUME/ID    an entry
@@ -45,7 +47,10 @@ type Controller struct {
 	// reads it.
 	Unsurveyed string
 
-	fallback *spec.SnapshotPolicy // the team's default policy, or nil
+	defaultEnabled bool            // see EnableDefault
+	told           map[string]bool // by project; see MarkTold
+
+	fallback *spec.SnapshotPolicy // the team's default policy, or nil; if it is off, the team gets no default snapshots
 	// rules contains the policies that come from project files.
 	rules    ruleSet
 	catalogs map[string]*catalog // by the volume's own name
@@ -69,7 +74,7 @@ type Controller struct {
 func New(cluster Cluster, records map[string][]byte, paused bool, lastRestore time.Time) (*Controller, error) {
 	c := &Controller{
 		cluster: cluster, paused: paused, lastRestore: lastRestore, rules: ruleSet{byKey: map[string]*rule{}},
-		catalogs: map[string]*catalog{}, steps: map[string]*step{}, holds: map[string][]string{},
+		catalogs: map[string]*catalog{}, steps: map[string]*step{}, holds: map[string][]string{}, told: map[string]bool{},
 	}
 	for _, key := range sorted.Keys(records) { // catalogs come before their entries and steps
 		if path, ok := strings.CutPrefix(key, Prefix); ok {
@@ -90,6 +95,8 @@ func (c *Controller) load(path string, data []byte) error {
 	switch kind {
 	case "default":
 		return json.Unmarshal(data, &c.fallback)
+	case "told":
+		c.told[name] = true
 	case "search":
 		return json.Unmarshal(data, &c.search)
 	case "rule":
@@ -193,7 +200,11 @@ func (c *Controller) Retry(project string) {
 		if cat.Trouble.Retry.IsZero() {
 			continue
 		}
-		if v := c.view().volumes[name]; v != nil && (project == "" || v.Project == project) {
+		v := c.view().volumes[name]
+		if v.byDefault() && cat.Trouble.Failure != volumes.HookFailed { // Each deployment would repeat a long pause or upload.
+			continue
+		}
+		if v != nil && (project == "" || v.Project == project) {
 			cat.Trouble.Retry = time.Time{}
 			c.synced = time.Time{}
 		}
@@ -226,6 +237,7 @@ func (c *Controller) Owned() []string {
 func (c *Controller) Forget() {
 	c.setDefault(nil)
 	c.setSearch(nil)
+	c.dropTold()
 	for _, key := range sorted.Keys(c.rules.byKey) {
 		c.setRule(key, nil)
 	}
@@ -298,6 +310,11 @@ func (c *Controller) view() *clusterView {
 		}
 	}
 	s.group(facts.Together, c.catalogs)
+	for _, v := range s.volumes {
+		if v.policy == nil {
+			v.policy, v.source = c.lastResort()
+		}
+	}
 	c.seen = s
 	return s
 }

@@ -13,7 +13,7 @@
 //     List reads which snapshots a repository contains, Verify reads a snapshot completely, Prune deletes
 //     snapshots, Erase deletes a repository, and Copy moves snapshots off a drained agent.
 //   - A policy sets a volume's schedule and retention. A command's policy overrides a file's, which overrides
-//     the team's default.
+//     the team's default. A volume without any policy gets default snapshots; see default.go.
 //   - A group is a set of volumes that tasks mount together. One Take snapshots a group at the same instant,
 //     and its snapshots share a Point.
 //   - A sync pass visits all catalogs, and starts the steps that are due. Flush runs a pass only if something
@@ -62,9 +62,10 @@
 //     masters. While a transfer holds the volume (see Controller.Hold), the only possible step is the List of a
 //     scan.
 //  2. Retention deletes only scheduled snapshots of the present volume, and never the latest good snapshot that
-//     the volume descends from.
+//     the volume descends from. The default policy deletes only default snapshots.
 //  3. A repository is erased only after a List has shown that it contains no snapshot that the catalog lacks or
 //     wants to keep. The catalog may be older than the repository, for example after a restore of the masters.
+//  4. Snapshots outlive their volume, except for the default snapshots of a volume that a user has deleted.
 //
 // docs/guides/snapshots.md describes the behaviour for users.
 //

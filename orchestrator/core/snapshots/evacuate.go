@@ -37,10 +37,10 @@ func (s *syncPass) moveStep(cat *catalog, r *repository) (step volumes.Step) {
 	return step
 }
 
-// movable returns the entries of a repository that are worth copying: all but the damaged ones and the ones
-// being deleted.
+// movable returns the entries of a repository that are worth copying: all but the damaged ones, the ones
+// being deleted, and those that end with a deleted volume.
 func (cat *catalog) movable(r *repository) []*entry {
-	return slices.DeleteFunc(cat.in(r), func(e *entry) bool { return !e.usable() })
+	return slices.DeleteFunc(cat.in(r), func(e *entry) bool { return !e.usable() || cat.ending(e) != nil })
 }
 
 // refuge returns the store for snapshots that must leave a drained agent: the bucket if one is set, or else the
@@ -108,7 +108,8 @@ type Stored struct {
 
 // StoredOn returns the volumes, including removed ones, that have usable snapshots on the given agents, and
 // where a drain of all these agents would move the snapshots. For an agent that is away, the Place needs only
-// the agent's ID. StoredOn starts nothing.
+// the agent's ID. StoredOn starts nothing. It leaves out replaceable snapshots, so that neither a drain nor the removal of a
+// machine waits for them.
 func (c *Controller) StoredOn(agents []volumes.Place) (all []Stored) {
 	c.seen = nil
 	defer func() { c.seen = nil }() // This view pretends that the agents are drained.
@@ -122,7 +123,7 @@ func (c *Controller) StoredOn(agents []volumes.Place) (all []Stored) {
 		cat := c.catalogs[name]
 		for _, r := range cat.Repositories {
 			i := slices.IndexFunc(agents, func(p volumes.Place) bool { return r.Store.S3 == "" && p.Is(r.Store.Place()) })
-			if i < 0 || len(cat.movable(r)) == 0 {
+			if i < 0 || !slices.ContainsFunc(cat.movable(r), func(e *entry) bool { return !s.replaceable(cat, e) }) {
 				continue
 			}
 			one := Stored{Volume: name, On: agents[i], Why: cmp.Or(r.Moving.Error, r.Trouble.Error)}

@@ -21,7 +21,8 @@ func (c *Controller) Found(store volumes.Store, names []string, again bool) (err
 		cat := c.catalog(name)
 		cat.addRepository(store)
 		r := cat.repository(keyOf(store))
-		if unknown := !r.Listed && len(cat.in(r)) == 0; unknown || again {
+		if unknown := !r.Listed && len(cat.in(r)) == 0 && !r.Implicit; unknown || again {
+			r.Implicit = false
 			r.Listed, r.Sought, r.Trouble, r.Awaited = false, true, trouble{}, cat.now().Add(searchFor)
 			cat.save()
 		}
@@ -62,7 +63,7 @@ func (c *Controller) WhyUnlisted(volume string) string {
 // snapshot in that repository.
 func (cat *catalog) whyUnlisted(r *repository) string {
 	switch {
-	case r.Listed || len(cat.in(r)) > 0:
+	case r.Listed || len(cat.in(r)) > 0 || r.Implicit:
 		return ""
 	case r.expected(cat.now()) && !cat.controller.reachable(r.Store):
 		return fmt.Sprintf("can't list the snapshots of %s on %s, which does not answer", cat.currentName(), r.Store.Host)

@@ -24,7 +24,7 @@ func TestLimitOfSnapshotsInTeam(t *testing.T) {
 	w.c.entries = maxTeamSnapshots - 1
 	w.expect("snapshot x; pass 5s", "take b/x s1")
 	w.expect("snapshot x", "the team has 50000 snapshots, which is the limit")
-	w.expect("put b/x more; scan x; pass 5s; state x", "x is unprotected with 1;")
+	w.expect("put b/x more; scan x; pass 5s; state x", "x is pending with 1;")
 	// The repository stays, because it has a snapshot that the catalog had no room for.
 	w.expect("damage more; remove x s1; pass 1m; list x", "more in b: damaged")
 }

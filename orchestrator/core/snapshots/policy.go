@@ -87,7 +87,7 @@ func (c *Controller) setDefault(p *spec.SnapshotPolicy) {
 
 // Policy returns the snapshot policy of a volume and its source, or nil. A command's policy overrides a file's,
 // which overrides the team's default. The result does not include a policy that the volume only inherits from
-// its group; Protection shows that. The caller must not modify the policy.
+// its group, nor the policy of default snapshots; Protection shows those. The caller must not modify the policy.
 func (c *Controller) Policy(volume string) (*spec.SnapshotPolicy, api.PolicySource) {
 	var own *spec.SnapshotPolicy
 	if cat := c.catalogs[volume]; cat != nil {
@@ -108,7 +108,7 @@ func winner(own *spec.SnapshotPolicy, r *rule, fallback *spec.SnapshotPolicy) (*
 		return own, api.FromCommand
 	case r != nil:
 		return &r.Policy, api.FromFile
-	case fallback != nil:
+	case isOn(fallback):
 		return fallback, api.FromTeam
 	}
 	return nil, ""
@@ -117,22 +117,23 @@ func winner(own *spec.SnapshotPolicy, r *rule, fallback *spec.SnapshotPolicy) (*
 // FilePlan describes how submitting a project's file would change the snapshot policies.
 type FilePlan struct {
 	Differences []api.Difference
-	Warnings    []string
 	Rules       int    // the number of the team's rules afterwards; see MaxRules
 	Apply       func() // makes the changes; nil if there are none
 
-	changes map[string]*rule // by key; nil removes a rule
+	after  ruleSet         // the team's rules afterwards
+	resets map[string]bool // the own names of the volumes that lose the policy of a command
 }
 
 // ShortenedByFile returns the sorted names of the volumes whose snapshots would be deleted sooner under the
 // policies of a submitted project. It changes nothing.
 func (c *Controller) ShortenedByFile(p *spec.Project) []string {
-	rules := ruleSet{byKey: maps.Clone(c.rules.byKey), patterns: slices.Clone(c.rules.patterns)}
-	for key, r := range c.PlanFile(p).changes {
-		rules.put(key, r)
-	}
+	plan := c.PlanFile(p)
 	return c.shortened(func(cat *catalog) *spec.SnapshotPolicy {
-		next, _ := winner(cat.Policy, rules.match(cat.currentName()), c.fallback)
+		own := cat.Policy
+		if plan.resets[cat.name] {
+			own = nil
+		}
+		next, _ := winner(own, plan.after.match(cat.currentName()), c.fallback)
 		return next
 	})
 }
@@ -140,7 +141,7 @@ func (c *Controller) ShortenedByFile(p *spec.Project) []string {
 // PlanFile compares the snapshot policies of a submitted project with the rules in force. Nothing changes until
 // the caller calls the plan's Apply. The plan covers only volumes that the project's services mount. It keeps a
 // rule that comes from another project, or from a service outside the submission, unless the file declares a
-// policy on the volume itself.
+// policy on the volume itself. Where the file declares a policy, the plan undoes a command that has set another.
 func (c *Controller) PlanFile(p *spec.Project) FilePlan {
 	wanted, titles := rulesOf(p)
 	plan, changes := FilePlan{Rules: len(c.rules.byKey)}, map[string]*rule{}
@@ -164,12 +165,24 @@ func (c *Controller) PlanFile(p *spec.Project) FilePlan {
 			plan.Differences = append(plan.Differences, d)
 		}
 	}
-	plan.Warnings, plan.changes = c.overridden(wanted), changes
+	plan.after = c.rules
 	if len(changes) > 0 {
+		plan.after = ruleSet{byKey: maps.Clone(c.rules.byKey), patterns: slices.Clone(c.rules.patterns)}
+		for key, r := range changes {
+			plan.after.put(key, r)
+		}
+	}
+	c.planResets(&plan, p, wanted)
+	if len(changes)+len(plan.resets) > 0 {
 		plan.Apply = func() {
 			for _, key := range sorted.Keys(changes) {
 				c.setRule(key, changes[key])
 			}
+			for _, name := range sorted.Keys(plan.resets) {
+				c.catalogs[name].Policy = nil
+				c.catalogs[name].save()
+			}
+			c.hurry()
 		}
 	}
 	return plan
@@ -177,11 +190,12 @@ func (c *Controller) PlanFile(p *spec.Project) FilePlan {
 
 // isForeign reports whether a rule belongs to a project or a service that exists, and is not part of a submission. r may be nil.
 func (c *Controller) isForeign(r *rule, p *spec.Project) bool {
-	if r == nil {
-		return false
-	}
-	submitted := r.Project == p.Name && (r.Service == "" || p.Service(r.Service) != nil)
-	return !submitted && c.cluster.HasService(r.Project, r.Service)
+	return r != nil && !r.isIn(p) && c.cluster.HasService(r.Project, r.Service)
+}
+
+// isIn reports whether a rule comes from a submitted project, and not from a service that the submission leaves out.
+func (r *rule) isIn(p *spec.Project) bool {
+	return r.Project == p.Name && (r.Service == "" || p.Service(r.Service) != nil)
 }
 
 func sameRule(x, y *rule) bool {
@@ -226,20 +240,40 @@ func moreFrequent(p, than *spec.SnapshotPolicy) bool {
 	return !p.Off && (than.Off || p.Every < than.Every)
 }
 
-// overridden returns a warning for each volume whose policy in a file has no effect, because a command has set another.
-func (c *Controller) overridden(rules map[string]*rule) (warnings []string) {
-	const most = 10
-	file := ruleSet{byKey: map[string]*rule{}}
-	for key, r := range rules {
-		file.put(key, r)
+// planResets adds a difference to a plan for each volume that gets a policy from the submitted project, while a command has set
+// another one. wanted is the result of rulesOf.
+func (c *Controller) planResets(plan *FilePlan, p *spec.Project, wanted map[string]*rule) {
+	plan.resets = map[string]bool{}
+	submitted := map[*rule]bool{}
+	for key := range wanted {
+		r := plan.after.byKey[key]
+		submitted[r] = r != nil && r.isIn(p)
 	}
-	for _, name := range sorted.Keys(c.catalogs) {
-		if p := c.catalogs[name].Policy; p != nil && len(warnings) < most {
-			if r := file.match(c.cluster.CurrentName(name)); r != nil && r.Policy != *p {
-				name = c.cluster.CurrentName(name)
-				warnings = append(warnings, "a command has set the snapshots of "+name+" ("+p.Describe()+"), and that wins over the file; "+
-					"to follow the file, run `mezzo volumes protect --reset "+name+"`")
-			}
+	for name, cat := range c.catalogs {
+		if cat.Policy == nil {
+			continue
+		}
+		if r := plan.after.match(cat.currentName()); submitted[r] && r.Policy != *cat.Policy {
+			plan.resets[name] = true
+		}
+	}
+	for _, name := range sorted.Keys(plan.resets) {
+		cat := c.catalogs[name]
+		d := api.Difference{Field: cat.currentName(), Old: cat.Policy.Describe(), New: plan.after.match(cat.currentName()).Policy.Describe()}
+		plan.Differences = append(slices.DeleteFunc(plan.Differences, func(other api.Difference) bool { return other.Field == d.Field }), d)
+	}
+}
+
+// Overridden returns a warning for each named volume whose policy from a command the next submission of its file will undo.
+func (c *Controller) Overridden(names []string) (warnings []string) {
+	for _, name := range names {
+		cat, shown := c.catalogs[name], c.cluster.CurrentName(name)
+		if cat == nil || cat.Policy == nil {
+			continue
+		}
+		if r := c.rules.match(shown); r != nil && r.Policy != *cat.Policy {
+			warnings = append(warnings, "the file of "+r.Project+" sets the snapshots of "+shown+" ("+r.Policy.Describe()+"), "+
+				"and the next `mezzo up` restores that; change the file to keep your setting")
 		}
 	}
 	return warnings

@@ -47,16 +47,31 @@ func kept(keep spec.Keep, times []time.Time) []bool {
 	return result
 }
 
+// retention is what decides which snapshots catalog.retain keeps.
+type retention struct {
+	keep      string
+	every     spec.Duration
+	byDefault bool
+}
+
 // retain applies the retention rule of a policy: it marks the good, scheduled snapshots that the rule does not
 // keep for deletion, and expires damaged ones. Whatever the rule says, it keeps snapshots that await
 // verification, and three good snapshots that the volume descends from, which are often the same one: the
 // newest, the newest on another machine, and the newest on another machine that can be reached.
-func (cat *catalog) retain(p *spec.SnapshotPolicy) {
+//
+// The default policy leaves the snapshots of earlier policies alone, because nobody has agreed to their deletion.
+func (cat *catalog) retain(v *volume) {
+	p := *v.policy
+	if v.byDefault() && cat.controller.entries >= maxTeamSnapshots/2 { // Keep the rest for the snapshots that users have asked for.
+		p.Keep = scarceKeep
+	}
+	applied := retention{p.Keep, p.Every, v.byDefault()}
 	keep, err := spec.ParseKeep(p.Keep)
-	if cat.retained == p.Keep && cat.Every == p.Every || err != nil { // Only a later release stores a rule that we can't parse.
+	if cat.retained == applied || err != nil { // Only a later release stores a rule that we can't parse.
 		return
 	}
-	good := cat.all(func(e *entry) bool { return scheduled(e) && e.State == api.Good })
+	governed := func(e *entry) bool { return scheduled(e) && (e.Default || !v.byDefault()) }
+	good := cat.all(func(e *entry) bool { return governed(e) && e.State == api.Good })
 	// The snapshots that only record restores don't count until the schedule has continued. Otherwise a user
 	// who tries one snapshot after another would push out the older snapshots.
 	for len(good) > 1 && good[1].Sequence < good[0].Fork.To {
@@ -68,7 +83,6 @@ func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 	}
 	// Snapshots on the volume's own machine must not push out the last snapshot elsewhere, even while the store
 	// of that snapshot does not answer.
-	v := cat.volume()
 	elsewhere := cat.first(func(e *entry) bool {
 		return cat.ancestor(e) && e.State == api.Good && !sameMachine(cat.repository(e.Store).Store, v)
 	})
@@ -83,7 +97,7 @@ func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 	}
 	// Most files of a damaged snapshot may still be readable with kopia, so it expires only once a newer good
 	// snapshot exists. Snapshots taken after the damage was found are deleted anyway if there are too many.
-	for i, e := range cat.all(func(e *entry) bool { return scheduled(e) && e.State == api.Damaged }) {
+	for i, e := range cat.all(func(e *entry) bool { return governed(e) && e.State == api.Damaged }) {
 		replaced := safe != nil && safe.Sequence > e.Sequence
 		expired := replaced && cat.now().Sub(e.Verified) > keepDamagedFor
 		surplus := i >= keptDamaged && (replaced || e.Taken.After(cat.damagedSince(e)))
@@ -91,8 +105,8 @@ func (cat *catalog) retain(p *spec.SnapshotPolicy) {
 			cat.markDeleting(e)
 		}
 	}
-	cat.retained = p.Keep
-	if cat.Keep != p.Keep || cat.Every != p.Every {
+	cat.retained = applied
+	if !v.byDefault() && (cat.Keep != p.Keep || cat.Every != p.Every) {
 		cat.Keep, cat.Every = p.Keep, p.Every
 		cat.save()
 	}
@@ -107,7 +121,7 @@ func scheduled(e *entry) bool { return !e.Manual && !e.Former && !e.Spared && !e
 // set after the backup.
 func (cat *catalog) spare(spared bool) {
 	for _, e := range cat.entries {
-		if e.Spared != spared && !e.Manual && wanted(e) {
+		if e.Spared != spared && !e.Manual && !e.Default && wanted(e) {
 			e.Spared = spared
 			cat.saveEntry(e)
 		}
@@ -166,14 +180,14 @@ func (cat *catalog) shortenedBy(keep string, every spec.Duration) bool {
 }
 
 // shortened returns the sorted names of the volumes whose snapshots would be deleted sooner if each catalog got
-// the policy that next returns for it.
+// the policy that next returns for it. Default snapshots don't count, because no user has chosen their retention.
 func (c *Controller) shortened(next func(*catalog) *spec.SnapshotPolicy) (names []string) {
 	for _, name := range sorted.Keys(c.catalogs) {
 		cat := c.catalogs[name]
 		now, _ := c.Policy(name)
 		p := next(cat)
 		changes := isOn(p) && (now == nil || *now != *p)
-		mayExpire := func(e *entry) bool { return scheduled(e) && wanted(e) }
+		mayExpire := func(e *entry) bool { return scheduled(e) && wanted(e) && !e.Default }
 		if changes && cat.shortenedBy(p.Keep, p.Every) && slices.ContainsFunc(cat.entries, mayExpire) {
 			names = append(names, name)
 		}

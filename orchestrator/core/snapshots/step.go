@@ -42,7 +42,12 @@ func (s *syncPass) start(id string, a *Agent, what volumes.Step) {
 	c.steps[id] = st
 	for _, r := range what.Repositories() {
 		cat := c.catalogs[r.Volume]
+		isNew := cat.repository(keyOf(r.Store)) == nil
 		cat.addRepository(r.Store)
+		if repo := cat.repository(keyOf(r.Store)); what.Take != nil && (isNew || repo.Implicit && !st.isDefault()) {
+			repo.Implicit = st.isDefault()
+			cat.save()
+		}
 		cat.step, cat.tookLast = st, what.Take != nil
 		if what.Take != nil {
 			st.Marks = append(st.Marks, c.cluster.Mark(r.Volume))
@@ -97,7 +102,8 @@ func (c *Controller) Record(id string, report volumes.Report) {
 	invalid := slices.ContainsFunc(report.Snapshots, func(s volumes.Snapshot) bool {
 		return !spec.IsID(s.ID) || len(s.Point) > spec.MaxIDBytes || !validDescent(s)
 	})
-	incomplete := st.Step.Take != nil && len(report.Snapshots) != len(addresses)
+	unasked := func(s volumes.Snapshot) bool { return s.Unchanged && !slices.Contains(st.Step.Take.Unless, s.ID) }
+	incomplete := st.Step.Take != nil && (len(report.Snapshots) != len(addresses) || slices.ContainsFunc(report.Snapshots, unasked))
 	if report.Failure == "" && (invalid || incomplete) {
 		report = volumes.Report{Failure: volumes.Other, Error: "agent " + st.Agent.Host + " has sent an invalid report; upgrade it"}
 	}
@@ -112,11 +118,13 @@ func (c *Controller) Record(id string, report volumes.Report) {
 		switch {
 		case st.Step.Take == nil:
 			cat.endUpkeep(r, st.Step, report)
+		case report.Failure == "" && report.Snapshots[i].Unchanged:
+			cat.confirm(report.Snapshots[i].ID, st)
 		case report.Failure == "":
 			cat.endTake(r, st, i, report.Snapshots[i])
 		default:
 			r.Listed = false // The snapshot may have been written despite the failure.
-			cat.failTake(report.Failure, report.Error)
+			cat.failTake(st.Step.Take, report.Failure, report.Error)
 		}
 		for _, q := range cat.open(api.TakeSnapshot) {
 			if st.Step.Take != nil && q.Point == st.Step.Take.Point {
@@ -130,7 +138,7 @@ func (c *Controller) Record(id string, report volumes.Report) {
 // endTake adds the snapshot s that a successful Take made of its volume number i. The Point and the history
 // come from the step, and not from the agent's report.
 func (cat *catalog) endTake(r *repository, st *step, i int, s volumes.Snapshot) {
-	s.Point = st.Step.Take.Point
+	s.Point, s.Default = st.Step.Take.Point, st.isDefault()
 	s.Descent = st.Step.Take.Descents[i]
 	if v := cat.volume(); v != nil && s.Data.ID == "" {
 		s.Data = v.Data
@@ -157,8 +165,10 @@ func (cat *catalog) endTake(r *repository, st *step, i int, s volumes.Snapshot) 
 	cat.addEntry(e)
 	cat.Trouble, cat.Soon = trouble{}, false
 	r.Trouble.Retry, r.seen = time.Time{}, cat.now()
-	cat.report(api.SeverityInfo, "snapshot %s of %s is in %s; the writers paused for %s", short(s.ID), cat.currentName(), where(r.Store),
-		s.Pause.Round(time.Millisecond))
+	if !s.Default { // Their events would displace all others.
+		cat.report(api.SeverityInfo, "snapshot %s of %s is in %s; the writers paused for %s", short(s.ID), cat.currentName(), where(r.Store),
+			s.Pause.Round(time.Millisecond))
+	}
 }
 
 // markLost handles a repository that had disappeared, so that a Take created it again. Its earlier snapshots
@@ -175,15 +185,19 @@ func (cat *catalog) markLost(r *repository) {
 
 // failTake records a failed snapshot, and delays the next attempt by at most the schedule's interval. If the
 // store is to blame, other stores are preferred for a while.
-func (cat *catalog) failTake(failure volumes.Failure, text string) {
+func (cat *catalog) failTake(take *volumes.Take, failure volumes.Failure, text string) {
 	most := lastRetry
 	if v := cat.volume(); v.scheduled() {
 		most = v.policy.Every.D()
 	}
-	if text != cat.Trouble.Error {
-		cat.report(api.SeverityError, "the snapshot of %s has failed: %s", cat.currentName(), text)
+	if take.Default {
+		cat.failDefault(failure, text)
+	} else {
+		if text != cat.Trouble.Error {
+			cat.report(api.SeverityError, "the snapshot of %s has failed: %s", cat.currentName(), text)
+		}
+		cat.Trouble.add(cat.now(), failure, text, most)
 	}
-	cat.Trouble.add(cat.now(), failure, text, most)
 	const tries = 3 // for a store that the master reaches, but the volume's agent does not
 	storeIsBad := failure == volumes.Full || failure == volumes.Damaged || failure == volumes.WrongKey
 	if storeIsBad || failure == volumes.Unreachable && cat.Trouble.Count >= tries {
@@ -365,7 +379,7 @@ func (cat *catalog) addFound(r *repository, s volumes.Snapshot) {
 		unknown := v.Data.ID == "" && v.HasData // as in a backup from before its agent has reported the ID
 		e.Former = e.Data.ID != v.Data.ID && !unknown
 	}
-	e.Spared = r.Owed && !e.Manual
+	e.Spared = r.Owed && !e.Manual && !e.Default
 	e.Unproven = e.Data.ID == "" && !e.Former
 	cat.addEntry(e)
 }

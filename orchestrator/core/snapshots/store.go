@@ -101,7 +101,7 @@ func (s *syncPass) chooseStore(cat *catalog, v *volume) (store volumes.Store, ok
 		return store, false
 	}
 	if key := keyOf(store); key != cat.Current {
-		if cat.Current != "" {
+		if cat.Current != "" && !v.byDefault() {
 			cat.report(api.SeverityInfo, "the snapshots of %s go to %s from now on", cat.currentName(), where(store))
 		}
 		cat.Current = key

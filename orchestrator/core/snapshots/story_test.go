@@ -29,11 +29,13 @@ import (
 //	protect, unprotect, reset VOLUME…|+all [every=D] [keep=K] [pause=D] | snapshot, scan VOLUME [host=H] [id=ID]
 //	verify, remove VOLUME [ID…] [+all] [+force]
 //	file [project=P] SERVICE:VOLUME[:POLICY]… [VOLUME=POLICY] | services PROJECT/SERVICE…   a POLICY is off or EVERY[/KEEP]
-//	put STORE/VOLUME ID… [age=D] [gib=N] [+manual] [+unreadable] [data=ID|none]
+//	put STORE/VOLUME ID… [age=D] [gib=N] [+manual] [+default] [+unreadable] [data=ID|none]
 //	lose STORE/VOLUME ID… | destroy STORE/VOLUME | damage ID…   behind the Controller's back
 //	fail KIND|STORE [FAILURE] | slow D               from now on
 //	answer [ID…] [point=LENGTH] | progress           what the agent of the oldest step reports
 //	pass D | quietly D | clock D | failover [+paused] [+blank] | commits LIMIT | verbose
+//	upgraded | idle [+not] | lasting                 default snapshots begin; no volume changes; Controller.Lasting
+//	delete, purge VOLUME GENERATION                  a user's deletion, which can be undone for two hours
 //	bucket [NAME] | hold VOLUME… | release | soon VOLUME | retry PROJECT | unreadable VOLUME ID | suspend | forget
 //	state, list, requests, policies [VOLUME…] | newest VOLUME | find VOLUME ID | records | running | wake
 func TestStories(t *testing.T) {
@@ -129,6 +131,18 @@ func (w *world) changeWorld(l line) {
 	case "rm":
 		delete(w.volumes, l.first)
 		w.c.Changed()
+	case "delete":
+		w.c.Deleted(l.first, w.volumes[l.first].Data.ID, int64(number(l.words[1])), w.now.Add(2*time.Hour))
+		delete(w.volumes, l.first)
+	case "purge":
+		w.c.Purged(l.first, int64(number(l.words[1])))
+	case "upgraded":
+		w.upgraded = true
+		w.c.EnableDefault()
+	case "idle":
+		w.idle = !l.has("not")
+	case "lasting":
+		w.print("lasting: %v", w.c.Lasting())
 	case "together":
 		w.together = append(w.together, l.words)
 		w.c.Changed()
@@ -141,7 +155,7 @@ func (w *world) changeWorld(l line) {
 		w.lose(l.first, l.words)
 		for _, id := range l.words[1:] {
 			s := volumes.Snapshot{ID: id, Point: pointOf(id, l.has("manual")), Time: w.now.Add(-duration(l.options["age"]))}
-			s.Bytes, s.Unreadable = int64(number(l.options["gib"]))<<30, l.has("unreadable")
+			s.Bytes, s.Unreadable, s.Default = int64(number(l.options["gib"]))<<30, l.has("unreadable"), l.has("default")
 			_, name, _ := strings.Cut(l.first, "/")
 			s.Data.ID = strings.TrimPrefix(cmp.Or(l.options["data"], w.volumes[name].Data.ID), "none")
 			w.stored[l.first] = append(w.stored[l.first], s)
@@ -323,9 +337,6 @@ func (w *world) submit(l line) {
 	for _, d := range plan.Differences {
 		text += fmt.Sprintf("; %s: %q -> %q", d.Field, d.Old, d.New)
 	}
-	if len(plan.Warnings) > 0 {
-		text += fmt.Sprintf("; %d warnings: %s", len(plan.Warnings), plan.Warnings[0])
-	}
 	if plan.Apply == nil {
 		text += "; no change"
 	} else {
@@ -362,7 +373,8 @@ func (w *world) show(verb string, v api.VolumeSnapshots) {
 		w.print("%s", text)
 	case "list":
 		for _, s := range v.Snapshots {
-			w.print("  %s in %s: %s", s.ID, s.Where, join(string(s.State), when(s.Manual, "manual"), when(s.Former, "former"),
+			w.print("  %s in %s: %s", s.ID, s.Where, join(string(s.State), when(s.Manual, "manual"), when(s.Default, "default"),
+				when(!s.Expires.IsZero(), "ends at "+clock(s.Expires)), when(s.Former, "former"),
 				when(s.Discarded, "discarded"), when(s.Spared, "spared"), when(s.Unproven, "unproven"),
 				when(s.Unreachable, "unreachable"), when(s.SameMachine, "same machine")))
 		}

@@ -49,6 +49,7 @@ func (c *Controller) Flush() (wake time.Time) {
 	}
 	c.seen = nil
 	s := &syncPass{controller: c, clusterView: c.view(), now: now, load: map[string]int{}, upkeeps: map[string]int{}}
+	s.defaults = map[string]int{}
 	s.run()
 	c.changed, c.synced, c.wake = false, now, s.wake
 	return c.wake
@@ -58,8 +59,9 @@ func (c *Controller) Flush() (wake time.Time) {
 // with volumes is never idle: after a restore of the masters, even a volume without a policy may have
 // snapshots.
 func (c *Controller) idle() bool {
-	unused := c.fallback == nil && len(c.rules.byKey)+len(c.catalogs) == 0
-	return unused && c.search == nil && (!c.paused || len(c.view().names) == 0)
+	unused := c.fallback == nil && len(c.rules.byKey)+len(c.catalogs)+len(c.told) == 0
+	watchesAll := c.paused || c.defaultEnabled
+	return unused && c.search == nil && (!watchesAll || !c.cluster.HasVolumes())
 }
 
 // syncPass is the temporary state of one visit to all catalogs.
@@ -70,7 +72,9 @@ type syncPass struct {
 	wake       time.Time // the earliest time at which something is due
 
 	load, upkeeps map[string]int   // running steps, and running steps other than Takes, by agent ID; the key "" holds the totals
+	defaults      map[string]int   // like load, for default snapshots, which load does not count
 	bytes         map[string]int64 // see stored
+	lastFirst     time.Time        // see nextFirst
 }
 
 // waitUntil reports whether t is in the future. If so, it schedules a sync pass for t.
@@ -100,6 +104,7 @@ func (s *syncPass) run() {
 		return
 	}
 	c.dropRules(s.clusterView)
+	c.dropTold()
 	s.extendSearch()
 	names := sorted.Keys(c.catalogs)
 	for _, name := range names {
@@ -186,11 +191,14 @@ func (s *syncPass) review(cat *catalog) {
 		cat.settle(v)
 	}
 	if runs := v.active(); runs == cat.Since.IsZero() || cat.Since.After(s.now) {
-		cat.Since = time.Time{}
+		cat.Since, cat.First = time.Time{}, time.Time{}
 		if runs {
 			cat.Since = s.now
 		} else {
 			cat.Trouble, cat.Soon = trouble{}, false
+		}
+		if runs && v.byDefault() {
+			cat.First = s.nextFirst(cat.name)
 		}
 		cat.save()
 	}
@@ -201,6 +209,10 @@ func (s *syncPass) review(cat *catalog) {
 	for i, e := range cat.entries { // The clock was set back. A new snapshot must still be the newest.
 		if latest := s.now.Add(-time.Duration(i)); e.Taken.After(latest) {
 			e.Dated, e.Taken = cmp.Or(e.Dated, e.Taken), latest
+			cat.saveEntry(e)
+		}
+		if e.Confirmed.After(s.now) {
+			e.Confirmed = s.now
 			cat.saveEntry(e)
 		}
 	}
@@ -220,12 +232,13 @@ func (s *syncPass) review(cat *catalog) {
 			cat.save()
 		}
 	}
+	s.endDeleted(cat)
 	if v.active() {
 		if !s.held[cat.name] && (!s.clockUnsettled || cat.lacksSpace()) {
-			cat.retain(v.policy)
+			cat.retain(v)
 		}
 		late := !s.waitUntil(cat.overdueAt(v))
-		if late && !cat.late {
+		if late && !cat.late && !v.byDefault() {
 			cat.report(api.SeverityWarning, "the snapshot of %s is overdue", cat.currentName())
 		}
 		cat.late = late
@@ -247,20 +260,28 @@ func (cat *catalog) lacksSpace() bool {
 func (cat *catalog) dueAt(v *volume) time.Time {
 	last := cat.first(func(e *entry) bool { return e.usable() && !e.Former && !cat.discarded(e) && e.Store == cat.Current })
 	if last == nil || cat.Soon {
-		return cat.Since
+		return cat.begins(v)
 	}
 	every := v.policy.Every.D()
 	offset := time.Duration(hash(v.group[0].Name) % uint64(every)).Truncate(time.Second)
-	return last.Taken.Add(every/2 - offset).Truncate(every).Add(every + offset)
+	return last.asOf().Add(every/2 - offset).Truncate(every).Add(every + offset)
+}
+
+// begins returns when the first snapshot on a volume's schedule is due.
+func (cat *catalog) begins(v *volume) time.Time {
+	if v.byDefault() {
+		return latest(cat.Since, cat.First)
+	}
+	return cat.Since
 }
 
 // overdueAt returns when a volume's snapshot counts as overdue: one interval, but at least leastSlack, after it
 // should have been taken.
 func (cat *catalog) overdueAt(v *volume) time.Time {
 	every := v.policy.Every.D()
-	due := cat.Since
-	if e := cat.first(func(e *entry) bool { return e.usable() && cat.ancestor(e) }); e != nil && e.Taken.Add(every).After(due) {
-		due = e.Taken.Add(every)
+	due := cat.begins(v)
+	if e := cat.first(func(e *entry) bool { return e.usable() && cat.ancestor(e) }); e != nil && e.asOf().Add(every).After(due) {
+		due = e.asOf().Add(every)
 	}
 	return due.Add(max(every, leastSlack))
 }
@@ -279,6 +300,10 @@ func (s *syncPass) dueGroups(names []string) (all []due) {
 		asked, misleads := cat.snapshotAsked(), cat.misleads(v)
 		wants := asked || misleads || v.scheduled()
 		if !wants || !s.readable(v) || s.busy(name) {
+			continue
+		}
+		// On the volume's own machine, a default snapshot would double the disk space, and save nothing from a failure.
+		if v.byDefault() && !asked && !misleads && !cat.hasOtherMachine(v) {
 			continue
 		}
 		if _, ok := s.chooseStore(cat, v); !ok {
@@ -315,6 +340,10 @@ func (s *syncPass) busy(name string) bool {
 // count adds a running step to the load of its agent and of the team.
 func (s *syncPass) count(st *step) {
 	for _, key := range []string{"", st.Agent.Agent} {
+		if st.isDefault() {
+			s.defaults[key]++
+			continue
+		}
 		s.load[key]++
 		s.upkeeps[key] += int(one(st.Step.Take == nil))
 	}
@@ -330,11 +359,8 @@ func (s *syncPass) hasRoom(a *Agent) bool {
 // hooks can't run yet. The Take uses the shortest MaxPause of the group.
 func (s *syncPass) take(group []*volume) {
 	c, home := s.controller, s.answering(group[0].Home.Store())
-	if !s.hasRoom(home) {
-		return
-	}
 	var names []string
-	manual, starting, waits := false, false, false
+	manual, starting, waits, misleads := false, false, false, false
 	for _, v := range group {
 		cat := c.catalogs[v.Name]
 		if s.busy(v.Name) {
@@ -344,6 +370,14 @@ func (s *syncPass) take(group []*volume) {
 		manual = manual || cat != nil && cat.snapshotAsked()
 		waits = waits || cat != nil && s.waitFor(&cat.Trouble)
 		starting = starting || v.Starting
+		misleads = misleads || cat != nil && cat.misleads(v)
+	}
+	isDefault, hasRoom := group[0].byDefault() && !manual, s.hasRoom(home)
+	if isDefault && !misleads { // A restore waits for the snapshot that records it.
+		hasRoom = s.hasRoomForDefault(home)
+	}
+	if !hasRoom {
+		return
 	}
 	if !manual && waits {
 		return
@@ -352,12 +386,12 @@ func (s *syncPass) take(group []*volume) {
 		s.waitUntil(s.now.Add(5 * time.Second))
 		return
 	}
-	take := &volumes.Take{Consistency: volumes.Frozen, ReadBack: true, Hooks: c.cluster.Hooks(names)}
+	take := &volumes.Take{Consistency: volumes.Frozen, ReadBack: true, Hooks: c.cluster.Hooks(names), Default: isDefault}
 	if why := c.whyNoTake(group, manual, len(take.Hooks)); why != "" {
 		for _, name := range names {
 			if cat := c.catalogs[name]; cat != nil {
 				cat.endRequests(api.TakeSnapshot, why)
-				cat.failTake(volumes.Other, why)
+				cat.failTake(take, volumes.Other, why)
 				s.waitFor(&cat.Trouble)
 			}
 		}
@@ -374,6 +408,9 @@ func (s *syncPass) take(group []*volume) {
 		}
 	}
 	take.MaxPause = cmp.Or(take.MaxPause, spec.DefaultMaxPause.D())
+	if isDefault {
+		take.Unless = c.unchangedFrom(group)
+	}
 	id := c.cluster.NewStepID()
 	take.Point = pointOf(id, manual)
 	for _, r := range take.Volumes {

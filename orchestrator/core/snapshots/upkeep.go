@@ -91,6 +91,9 @@ func (s *syncPass) planList(cat *catalog) {
 	if r == nil || !r.Listed || !s.volumes[cat.name].active() {
 		return
 	}
+	if s.volumes[cat.name].byDefault() { // An idle volume must cost almost nothing, so only planChecks lists it.
+		return
+	}
 	if r.seen.IsZero() || r.seen.After(s.now) {
 		r.seen = s.now
 	}
@@ -210,7 +213,7 @@ func (cat *catalog) scan(host string) {
 		}
 	}
 	for _, r := range cat.Repositories {
-		r.Listed, r.Sought, r.Trouble = false, true, trouble{}
+		r.Listed, r.Sought, r.Implicit, r.Trouble = false, true, false, trouble{}
 	}
 	cat.save()
 }

@@ -18,10 +18,14 @@ func (cat *catalog) show(e *entry) api.Snapshot {
 	if a := cat.controller.view().answering(store); a != nil {
 		store.Agent = a.Agent
 	}
+	var expires time.Time
+	if d := cat.ending(e); d != nil {
+		expires = d.Expires
+	}
 	return api.Snapshot{
 		Snapshot: e.Snapshot, Volume: cat.name, Store: store, Where: where(store), State: e.State, Verified: e.Verified, Error: e.Error,
 		Manual: e.Manual, Former: cat.former(e), Spared: e.Spared, Unproven: e.Unproven, Discarded: cat.discarded(e),
-		Unreachable: !cat.reachable(e), SameMachine: sameMachine(store, cat.volume()),
+		Unreachable: !cat.reachable(e), SameMachine: sameMachine(store, cat.volume()), Confirmed: e.Confirmed, Expires: expires,
 	}
 }
 
@@ -42,13 +46,13 @@ func (c *Controller) Newest(volume string) (api.Snapshot, bool) {
 	return api.Snapshot{}, false
 }
 
-// TakenAt returns when a snapshot began, or the zero time if the snapshot is unknown. The time comes from the
+// TakenAt returns when a snapshot began or was last confirmed, or the zero time if it is unknown. The time comes from the
 // leader's clock, which an agent can't falsify. Only for a snapshot that a List found is it the time that the
 // agent recorded.
 func (c *Controller) TakenAt(volume, id string) time.Time {
 	if cat := c.catalogs[volume]; cat != nil {
 		if e := cat.entry(id); e != nil {
-			return e.Taken
+			return e.asOf()
 		}
 	}
 	return time.Time{}
@@ -210,11 +214,11 @@ func nameOf(s volumes.Step) string {
 func (cat *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, string) {
 	switch {
 	case v == nil:
-		return api.Unprotected, "no volume has this name now"
+		return api.Off, "no volume has this name now"
 	case v.policy == nil:
-		return api.Unprotected, "it has no schedule of snapshots; run `mezzo volumes protect " + cat.currentName() + "`"
+		return api.Pending, "its snapshots begin when all masters and agents have been upgraded"
 	case v.policy.Off:
-		return api.Unprotected, "its snapshots are turned off; run `mezzo volumes protect " + cat.currentName() + "`"
+		return api.Off, "its snapshots are turned off; run `mezzo volumes protect " + cat.currentName() + "`"
 	case !v.HasData && newest == nil:
 		return api.Pending, "it has no data yet"
 	case cat.controller.catalogs[cat.name] == nil && len(cat.controller.catalogs) >= maxCatalogs:
@@ -222,13 +226,18 @@ func (cat *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, 
 	}
 	now, every := cat.now(), v.policy.Every.D()
 	late := !cat.Since.IsZero() && !now.Before(cat.overdueAt(v))
-	fresh := safe != nil && now.Sub(safe.Taken) < every+max(every, leastSlack)
+	fresh := safe != nil && now.Sub(safe.asOf()) < every+max(every, leastSlack)
+	if v.byDefault() && !fresh {
+		if state, why := cat.obstacle(v); state != "" {
+			return state, why
+		}
+	}
 	why := cmp.Or(cat.controller.whyNotNow(cat.name), cat.Trouble.Error)
 	if why == "" && cat.controller.view().held[cat.name] {
 		why = "a move or a restore is in progress"
 	}
 	present := cat.first(func(e *entry) bool { return wanted(e) && cat.ancestor(e) })
-	predatesSchedule := newest != nil && newest == safe && newest.Taken.Before(cat.Since)
+	predatesSchedule := newest != nil && newest == safe && newest.asOf().Before(cat.Since)
 	switch {
 	case fresh:
 		return api.Protected, ""
@@ -236,6 +245,8 @@ func (cat *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, 
 		return api.Overdue, "it has no snapshot yet: " + cmp.Or(why, "the first one is in progress")
 	case late && newest != nil:
 		return api.Overdue, fmt.Sprintf("its last good snapshot is %s old: %s", age(now, newest), cmp.Or(why, "the next one is in progress"))
+	case present == nil && v.byDefault():
+		return api.Pending, cmp.Or(why, "its first snapshot is coming soon")
 	case present == nil || predatesSchedule:
 		return api.Pending, cmp.Or(why, "its first snapshot on this schedule is in progress")
 	case present.State != api.Good:
@@ -247,13 +258,12 @@ func (cat *catalog) judge(v *volume, safe, newest *entry) (api.ProtectionState, 
 		return api.AtRisk, fmt.Sprintf("its last good snapshot is %s old: %s", age(now, present), cmp.Or(why, "the next one is in progress"))
 	}
 	const exposed = "its snapshots are on its own machine, and would be lost with it; "
-	better := func(a Agent) bool { return cat.rank(&a, v) < own }
-	if cat.controller.bucket != "" || slices.ContainsFunc(cat.controller.view().agents, better) {
+	if cat.hasOtherMachine(v) {
 		return api.AtRisk, exposed + cmp.Or(why, "the next one goes elsewhere")
 	}
 	return api.AtRisk, exposed + "an admin can add a machine, or run `mezzo admin repository set`"
 }
 
 func age(now time.Time, e *entry) string {
-	return spec.Duration(now.Sub(e.Taken).Truncate(time.Minute)).Short()
+	return spec.Duration(now.Sub(e.asOf()).Truncate(time.Minute)).Short()
 }

@@ -32,6 +32,8 @@ type world struct {
 	services []string // "PROJECT/SERVICE"
 	hooks    int
 	bucket   string
+	upgraded bool // default snapshots are enabled
+	idle     bool // no volume changes
 
 	lastRestore time.Time // when the last pause ended
 
@@ -82,6 +84,9 @@ func (w *world) lead(paused bool) {
 	}
 	w.c = must(New(w, w.records, paused, w.lastRestore))
 	w.c.SetBucket(w.bucket)
+	if w.upgraded {
+		w.c.EnableDefault()
+	}
 }
 
 func (w *world) print(format string, args ...any) {
@@ -114,6 +119,8 @@ func (w *world) Facts() Facts {
 	}
 	return f
 }
+
+func (w *world) HasVolumes() bool { return len(w.volumes) > 0 }
 
 func (w *world) CurrentName(volume string) string { return volume }
 
@@ -260,11 +267,15 @@ func (w *world) perform(o order) (report volumes.Report) {
 	has, exists := w.stored[keys[0]]
 	switch {
 	case report.Failure != "":
+	case kind == "take" && w.idle && o.step.Take.Unless != nil:
+		for _, id := range o.step.Take.Unless {
+			report.Snapshots, ids = append(report.Snapshots, volumes.Snapshot{ID: id, Unchanged: true}), append(ids, "still "+id)
+		}
 	case kind == "take":
 		for i, key := range keys {
 			w.taken++
 			s := volumes.Snapshot{ID: fmt.Sprint("s", w.taken), Point: o.step.Take.Point, Time: w.now, Descent: o.step.Take.Descents[i]}
-			s.Data = w.volumes[o.step.Take.Volumes[i].Volume].Data
+			s.Data, s.Default = w.volumes[o.step.Take.Volumes[i].Volume].Data, o.step.Take.Default
 			_, exists := w.stored[key]
 			reported := s
 			reported.NewRepository = !exists

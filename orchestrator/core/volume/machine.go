@@ -64,7 +64,7 @@ func (x *Machines) of(source string) *machineVolumes {
 			}
 		}
 	}
-	for _, name := range x.manager.Snapshots.Owned() {
+	for _, name := range x.manager.Snapshots.Lasting() {
 		found.taken[spec.SlotOf(source, name)] = true
 	}
 	for _, sl := range x.service.Slots {

@@ -2,6 +2,7 @@ package volume
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +25,7 @@ const startPatience = 2 * time.Minute
 func (m *Manager) ProposePolicies(p *proposal.Proposal, project *spec.Project) {
 	plan := m.Snapshots.PlanFile(project)
 	p.Plan.Snapshots = plan.Differences
-	p.Plan.Warnings = append(p.Plan.Warnings, plan.Warnings...)
+	m.noteDefault(p, project)
 	if plan.Rules > snapshots.MaxRules {
 		p.Refuse(errs.Exhausted, "", "the team's files would have %d policies for snapshots, and the limit is %d; "+
 			"use `mezzo volumes protect --all` instead", plan.Rules, snapshots.MaxRules)
@@ -37,6 +38,25 @@ func (m *Manager) ProposePolicies(p *proposal.Proposal, project *spec.Project) {
 		p.Risk("the new policy deletes snapshots of %.300s sooner, and no rollback brings them back",
 			strings.Join(m.store.CurrentNames(names), ", "))
 	}
+}
+
+// noteDefault tells the users of a project, once, that its volumes get default snapshots.
+func (m *Manager) noteDefault(p *proposal.Proposal, project *spec.Project) {
+	names, elsewhere := m.Snapshots.Untold(project)
+	if len(names) == 0 {
+		return
+	}
+	const most = 3
+	list := strings.ReplaceAll(strings.Join(names[:min(len(names), most)], ", "), spec.SlotPlaceholder, "N")
+	if len(names) > most {
+		list += fmt.Sprintf(" and %d more", len(names)-most)
+	}
+	if elsewhere {
+		p.Note("mezzo takes hourly snapshots of %s, and stores them on another machine; `x-mezzo: {snapshots: off}` turns that off", list)
+	} else {
+		p.Note("mezzo takes hourly snapshots of %s as soon as the cluster has a second machine or a bucket", list)
+	}
+	p.Do(func() { m.Snapshots.MarkTold(project.Name) })
 }
 
 // StoredOn returns the volumes, also removed ones, that have snapshots on some agents. The result lacks the name of the team.
@@ -109,6 +129,8 @@ func (c snapshotCluster) Hooks(names []string) (all []volumes.Hook) {
 	slices.SortFunc(all, func(a, b volumes.Hook) int { return cmp.Compare(a.Task, b.Task) })
 	return all
 }
+
+func (c snapshotCluster) HasVolumes() bool { return len(c.store.Volumes) > 0 }
 
 func (c snapshotCluster) Facts() snapshots.Facts { return SnapshotFacts(c.store) }
 

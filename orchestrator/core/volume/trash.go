@@ -29,6 +29,7 @@ func (m *Manager) discard(v *state.Volume) {
 				m.Transfers.Delete(m.store.Now, v.Name, c.At, c.Data.ID, last)
 			}
 		}
+		m.Snapshots.Deleted(v.Name, v.Data.ID, generation, m.store.Now.Add(state.TrashTime))
 		if !m.store.Cluster.Removed(v.Place()) {
 			d := m.store.AddDeleted(v, generation)
 			message += fmt.Sprintf("; `mezzo volumes undelete %s` brings it back until %s",
@@ -71,6 +72,7 @@ func (m *Manager) ProposePurge(p *proposal.Proposal, name string) {
 func (m *Manager) purge(d *state.Deleted) {
 	if !d.Purging {
 		d.SetPurging()
+		m.Snapshots.Purged(d.Volume.Name, d.Generation)
 		m.Transfers.Purge(m.store.Now, d.Volume.Place(), volumes.Retire{Volume: d.Volume.Name, Generation: d.Generation, ID: d.Volume.Data.ID})
 	}
 	if m.store.Cluster.Find(d.Volume.Place()) == nil { // A machine that never returns must not keep it in the list.

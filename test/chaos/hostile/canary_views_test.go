@@ -27,7 +27,7 @@ func (p *prober) useViews(victim known) {
 	for _, target := range append([]string{
 		"me", "map", "history", named("me", "team", "team"), named("tasks", "team", "team"), named("volumes", "team", "team"),
 		named("tasks", "for_team", "team"), named("volumes", "for_team", "team"), named("executors", "for_team", "team"),
-		"volumes?q=unprotected",
+		"volumes?q=off",
 		named("lookup", "ref", "run"), named("task", "id", "run"), named("services", "team", "team"), named("role", "id", "team"),
 		named("task", "id", "task_id"), named("task", "id", "task_id", "framework", "framework_id", "agent", "agent_id"),
 		named("task", "id", "ended_task"), named("framework", "id", "framework_id"), named("explain", "id", "framework_id"),

@@ -22,7 +22,6 @@ func TestDrainPlan(t *testing.T) {
 		s.up("idle", "{services: {gone: "+strings.Replace(here, "restart:", "volumes: [\"data:/v\"], restart:", 1)+"}, volumes: {data: {}}}")
 		s.member.Succeeds("mezzo down idle")
 		admin := s.Client.Shell()
-		admin.Fails("mezzo doctor cluster", "team shop has 2 volumes without snapshots: idle_data, shop_data")
 
 		drain := "mezzo drain " + from.Name
 		s.Until("the size is known", func() bool { return strings.Contains(admin.Succeeds(drain+" --dry-run"), "shop_data of team shop (") })
@@ -39,7 +38,7 @@ func TestDrainPlan(t *testing.T) {
 
 		admin.Succeeds(drain+" --yes", "shop/db.1 is ready on", "volume idle_data is on", "still down: side/once.1")
 		// The command has returned, so nothing may need the machine any more.
-		n.Expect("the volumes", s.member.Succeeds("mezzo volumes"), `^`+c.home().Name+` +shop_data .* unprotected`)
+		n.Expect("the volumes", s.member.Succeeds("mezzo volumes"), `^`+c.home().Name+` +shop_data .* off `)
 		if list := s.member.Succeeds("mezzo volumes"); regexp.MustCompile(`(?m)^` + from.Name + ` +(idle|shop)_data `).MatchString(list) {
 			t.Errorf("a volume is still on %s:\n%s", from, list)
 		}

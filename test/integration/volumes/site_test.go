@@ -22,9 +22,11 @@ func startSite(t *testing.T, n *netns.Network, o netns.Options) *site {
 	return s
 }
 
+// addShop adds the team without default snapshots, so that a test knows which snapshots exist.
 func (s *site) addShop() {
 	s.member = s.AddTeam(s.Client, "shop")
 	s.Mezzo("acl", "allow", "shop", "use_host", "archives") // the images are files
+	s.member.Succeeds("mezzo volumes protect --all --off")
 }
 
 // up deploys a Compose file as the member, and waits until it runs.

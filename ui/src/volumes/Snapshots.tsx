@@ -8,21 +8,24 @@ import { bytes, capital, count, none, shell } from "../lib/format";
 const protections: Record<VolumeProtection, [Tone, string]> = {
   protected: ["ok", "protected"],
   pending: ["busy", "pending"],
-  unprotected: ["warn", "unprotected"],
+  saved: ["ok", "saved"],
+  off: ["idle", "off"],
+  no_machine: ["warn", "no second machine"],
+  no_space: ["bad", "no disk space"],
+  no_freezer: ["bad", "no freezer"],
   overdue: ["bad", "overdue"],
   own_machine: ["bad", "only on its own machine"],
   at_risk: ["bad", "at risk"],
   unknown: ["warn", "unknown"],
 };
 
-const protectionOf = (v: Volume): [Tone, string] =>
-  v.waived ? ["idle", "unprotected"] : (protections[v.protection] ?? protections.unknown);
+const protectionOf = (v: Volume): [Tone, string] => protections[v.protection] ?? protections.unknown;
 
 /** Protection shows whether a volume would survive its machine, and the age of its last good snapshot. */
 export function Protection({ volume }: { volume: Volume }) {
   if (volume.copy) return <>{none}</>;
   // The snapshot of a lost volume is no good news: its newer data is out of reach.
-  const lost = volume.state === "lost" && volume.protection === "protected";
+  const lost = volume.state === "lost" && protectionOf(volume)[0] === "ok";
   const [tone, label]: [Tone, string] = lost ? ["bad", "machine lost; snapshot"] : protectionOf(volume);
   return (
     <>
@@ -45,8 +48,8 @@ export function ProtectionNotices({ volume }: { volume: Volume }) {
           remove the copy with <code>{shell("mezzo", "volumes", "rm", newer.host, newer.name, `--team=${volume.team}`)}</code>.
         </Notice>
       )}
-      {volume.advice && (tone === "bad" || tone === "warn") && (
-        <Notice tone={tone} title={capital(label)}>
+      {volume.advice && (tone === "bad" || tone === "warn" || volume.protection === "saved") && (
+        <Notice tone={tone === "bad" ? tone : "warn"} title={capital(label)}>
           <Prose text={forTeam(capital(volume.advice), volume.team)} />
         </Notice>
       )}

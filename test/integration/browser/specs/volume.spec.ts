@@ -6,7 +6,8 @@ async function deploy(project: string): Promise<string> {
   const task = { image: "upload://busybox", network_mode: "none", deploy: { update_config: { monitor: "100ms" } } };
   const db = { ...task, command: ["sh", "-c", "head -c 3000000 /dev/urandom >/data/rows; exec sleep 9999"], volumes: ["data:/data"] };
   const up = (services: object) => {
-    writeFileSync(`${cluster.dir}/${project}.yaml`, JSON.stringify({ name: project, services, volumes: { data: {} } }));
+    const volumes = { data: { "x-mezzo": { snapshots: "off" } } };
+    writeFileSync(`${cluster.dir}/${project}.yaml`, JSON.stringify({ name: project, services, volumes }));
     return mezzo("bob", "up", "-f", `${project}.yaml`);
   };
   await up({ db });
@@ -31,14 +32,12 @@ test("a volume shows its size and its snapshots, and a drain its plan", async ({
   await button(dialog, "Cancel").click();
 
   await section(page, "Volumes");
-  await expect(row(page, volume)).toContainText(/unprotected.*2\.9\sMiB/);
+  await expect(row(page, volume)).toContainText(/off.*2\.9\sMiB/);
   await open(page, "Volumes", volume);
   const main = page.getByRole("main");
-  await expect(main).toContainText(`mezzo volumes protect ${volume}`);
   await expect(main).toContainText("No snapshot exists");
   await mezzo("bob", "volumes", "protect", volume);
   await expect(page.getByRole("table", { name: "snapshots" })).toContainText("good");
-  await expect(main).not.toContainText("unprotected");
   await accessible(page);
   await link(page, project).click();
   await expect(page.getByRole("table", { name: "volumes" }).getByRole("row")).toHaveText([/Name/, /_data\s*protected/]);
