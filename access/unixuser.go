@@ -27,9 +27,6 @@ func (p *Policy) WithUnixUsers(users map[string]string) *Policy {
 // UnixUser returns the Unix user of c's account, or "" if it has none.
 func (p *Policy) UnixUser(c Caller) string { return p.unixUsers[c.nameInRules()] }
 
-// HasUnixUsers reports whether any account has a Unix user.
-func (p *Policy) HasUnixUsers() bool { return len(p.unixUsers) > 0 }
-
 // Current returns a stored grant with the Unix user that its account has now. So the services and queued jobs of an account
 // follow a change at their next launch. If the account has none, the grant keeps its own: removing an account must not turn its
 // services into root. g may be nil, and is not changed.

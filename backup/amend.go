@@ -8,19 +8,15 @@ import (
 	"mezzo/internal/sorted"
 	"mezzo/master/history"
 	"mezzo/master/registry"
-	"mezzo/master/upgrade/lenders"
 	"mezzo/replog/state"
 )
 
 // amend returns the variables with which the restored log begins, and the record of the restore. sealed is the new
 // authority, or nil. history.Pause says what else changes.
 //
-// Errors: errs.Corrupt; errs.Unsupported if a newer release wrote the registry, or as in lenders.CheckVariables.
+// Errors: errs.Corrupt; errs.Unsupported if a newer release wrote the registry.
 func amend(c *api.Contents, sealed []byte, now time.Time) (all []state.Variable, record api.Restore, err error) {
 	if all, err = state.Decode(c.Chunks); err != nil {
-		return nil, record, err
-	}
-	if err := lenders.CheckVariables(all, "restore the backup and start that master"); err != nil {
 		return nil, record, err
 	}
 	stored := registry.NewState()

@@ -196,7 +196,7 @@ volumes:
 	newDataCluster(t, volumes).expect(down, "yes\n", "keep their data: external, ", removal("own renamed each_2")...)
 	old := newDataCluster(t, volumes)
 	old.revision = 6
-	old.expect(down, "", "runs a release before 0.3.0")
+	old.expect(down, "", "runs a release before 0.4.0")
 	for _, file := range []string{"name: other" + rest, "name: other\nservices: {db: {imag: db}}"} {
 		writeComposeFile(t, file)
 		newDataCluster(t, volumes).expect(down+" --yes", "no\n", "code 0", removal("own external_now renamed each_2 undeclared current")...)

@@ -249,7 +249,7 @@ func (c *cluster) write(file, text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	sandbox, events := path.Dir(file), c.output[path.Dir(file)]
-	e := web.LogEvent{Stream: path.Base(file), Data: []byte(text), Ordered: true, Cursor: strconv.Itoa(len(events) + 1)}
+	e := web.LogEvent{Stream: path.Base(file), Data: []byte(text), Cursor: strconv.Itoa(len(events) + 1)}
 	c.output[sandbox] = append(events, e)
 }
 

@@ -119,8 +119,6 @@ new   -          -      -
 
 	c.wantErrors([][2]string{
 		{"quota|set|eng", "set --guarantee, --limit or both; see `mezzo roles quota set --help`"},
-		{"quota|set|eng|--lend", "leave out --lend and --reclaim-after"},
-		{"quota|set|eng|--reclaim-after=1m", "leave out --lend and --reclaim-after"},
 		{"quota|set|--limit=cpus:1", "missing ROLE: `mezzo roles` lists them"},
 		{"quota|set|eng|ops|--limit=cpus:1", `unexpected argument "ops"`},
 		{"quota|set|eng|--limit=20", `--limit: "20": want NAME:AMOUNT, as in 'cpus:10;mem:1GiB'`},

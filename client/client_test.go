@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"mezzo/api/errs"
-	"mezzo/api/mezzo/discovery"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
@@ -160,30 +158,5 @@ func TestReasonCodes(t *testing.T) {
 	})}})
 	if got := ReasonOf(c.Do(t.Context(), Request{Path: "/pager"}, nil)); got != reasons.CommandNotFound {
 		t.Errorf("got %q", got)
-	}
-}
-
-// A leader of the previous release knows only a retry's ID, team and force.
-func TestRetryWithAnEarlierLeader(t *testing.T) {
-	for _, revision := range []int{discovery.OldestRevision, discovery.APIRevision} {
-		keys := make(chan string, 2)
-		c := New(Config{Masters: Addresses{leaderWith(t, func(w http.ResponseWriter, r *http.Request) {
-			var retry services.OneOffRetry
-			if json.NewDecoder(r.Body).Decode(&retry) == nil {
-				keys <- retry.Key
-			}
-			httpserve.MarkOwn(w)
-			fmt.Fprintf(w, `{"api_revision": %d}`, revision)
-		})}})
-		isEarlier := revision < discovery.APIRevision
-		if _, err := c.Services().RetryOneOff(t.Context(), services.OneOffRetry{ID: "j", Key: "k"}); err != nil {
-			t.Fatal(err)
-		} else if key := <-keys; (key == "") != isEarlier {
-			t.Errorf("revision %d got the key %q", revision, key)
-		}
-		_, err := c.Services().RetryOneOff(t.Context(), services.OneOffRetry{ID: "j", Missing: services.IndexesOf(1)})
-		if errors.Is(err, errs.Unsupported) != isEarlier {
-			t.Errorf("revision %d, with missing results: got %v", revision, err)
-		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/discovery"
-	"mezzo/client/internal/revision"
 )
 
 // Cluster returns what the leader knows about its cluster, and the leader's address.
@@ -18,27 +17,29 @@ func (c *Client) Cluster(ctx context.Context) (cluster discovery.Cluster, leader
 		return c.daemon(addr).Do(ctx, Request{Path: discovery.Path, MaxBytes: discovery.MaxBytes}, &cluster)
 	})
 	if err == nil && cluster.APIRevision < discovery.OldestRevision {
-		err = fmt.Errorf("the leader at %s runs a release before 0.3.0: use the mezzo command of that release, or upgrade the masters: %w",
+		err = fmt.Errorf("the leader at %s runs a release before 0.4.0: use the mezzo command of that release, or upgrade the masters: %w",
 			leader, errs.Unsupported)
 	}
 	return cluster, leader, err
 }
 
-// RequireRelease returns an error unless the leader runs 0.4.0 or a later release. consequence says what an earlier one can't do,
+// RequireCurrent returns an error unless the leader runs this release or a later one. consequence says what an earlier one can't do,
 // as in "has no X". Use it only before a request that such a leader would refuse, because the leader can change meanwhile.
 //
 // Errors: errs.Unsupported; those of the request.
-func (c *Client) RequireRelease(ctx context.Context, consequence string) error {
-	return c.requireRevision(ctx, discovery.Revision04, consequence)
-}
-
-// RequireCurrent is RequireRelease for a request that needs this release.
 func (c *Client) RequireCurrent(ctx context.Context, consequence string) error {
-	return c.requireRevision(ctx, discovery.APIRevision, consequence)
+	cluster, leader, err := c.Cluster(ctx)
+	if err == nil && cluster.APIRevision < discovery.APIRevision {
+		return earlierLeaderError{leader, consequence}
+	}
+	return err
 }
 
-func (c *Client) requireRevision(ctx context.Context, wanted int, consequence string) error {
-	return c.WithLeader(ctx, true, func(ctx context.Context, addr string) error {
-		return revision.Require(ctx, c.http, addr, wanted, consequence+"; upgrade all masters and agents first")
-	})
+// earlierLeaderError is the error of RequireCurrent. It has the class errs.Unsupported.
+type earlierLeaderError struct{ addr, consequence string }
+
+func (e earlierLeaderError) Error() string {
+	return fmt.Sprintf("the leader at %s runs an earlier release, which %s; upgrade all masters and agents first", e.addr, e.consequence)
 }
+
+func (earlierLeaderError) Unwrap() error { return errs.Unsupported }

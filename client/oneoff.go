@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"mezzo/api/errs"
 	"mezzo/api/mezzo/services"
 )
 
@@ -31,12 +30,6 @@ func (s *Services) ChangeOneOff(ctx context.Context, change services.OneOffChang
 // RetryOneOff starts what has failed of a job again, and returns when that is saved. Without retry.Key it sends the request only once,
 // because the job could fail again before a second one.
 func (s *Services) RetryOneOff(ctx context.Context, retry services.OneOffRetry) (*services.Retried, error) {
-	switch err := s.c.RequireRelease(ctx, "can only repeat what has failed, with the same files"); {
-	case errors.Is(err, errs.Unsupported) && retry.Directory == "" && retry.Missing.IsZero():
-		retry.Key = "" // Release 0.3.0 refuses the field.
-	case err != nil:
-		return nil, err
-	}
 	return fetch[services.Retried](ctx, s.c, Request{Path: services.OneOffRetryPath, JSON: retry, Repeatable: retry.Key != ""})
 }
 

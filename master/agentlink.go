@@ -20,7 +20,6 @@ import (
 	"mezzo/access"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/wire/features"
 	"mezzo/api/wire/link"
 	"mezzo/master/core"
 	"mezzo/master/history"
@@ -87,11 +86,6 @@ func (s *agentLink) read(
 	}
 	if err := marks.Check(hello); err != nil { // The core would act on the agent's tasks at once.
 		return err
-	}
-	// Such an agent would let the callers of its own API act as any user.
-	if release := hello.GetFeatures().GetRelease(); features.IsBefore04(release) && s.m.guard.Policy().HasUnixUsers() {
-		return fmt.Errorf("accounts of this cluster have Unix users, which an agent of %.100q would ignore: upgrade this agent: %w",
-			release, errs.Unavailable)
 	}
 	ctx := stream.Context()
 	feed.start(ctx, s.m.deps.AccessStore, hello)

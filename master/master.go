@@ -104,6 +104,7 @@ type Master struct {
 
 	current       atomic.Pointer[loop.Loop]    // the loop of the current term, or a placeholder in a follower; never nil
 	history       atomic.Pointer[history.Term] // that of the latest term; set before current, and nil without a Contender
+	release       atomic.Pointer[upgrade.Gate] // that of the latest term; set before current, and never nil
 	firstTerm     chan struct{}                // closed when the first term begins
 	firstTermOnce sync.Once                    // closes firstTerm
 	stuckTimeout  time.Duration                // starts as the constant stuckTimeout; only resignIfStuck uses it
@@ -180,10 +181,11 @@ func New(cfg Config, d Deps) (*Master, error) {
 		_ = listener.Close()
 		return nil, fmt.Errorf("configure master: %w", err)
 	}
-	m.current.Store(first)
 	if m.contender != nil {
-		m.current.Store(loop.Follower(m.newIdentity(), m.log))
+		first = loop.Follower(m.newIdentity(), m.log)
 	}
+	m.release.Store(m.newGate(first, m.contender == nil))
+	m.current.Store(first)
 	m.grpc, m.replicas = newServers(&agentLink{m: m}, d)
 	if d.State != nil {
 		d.State.Attach(m.ledger)
@@ -216,22 +218,7 @@ func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
 		Loop: current, Election: m.contender, Guard: m.guard, Ledger: m.ledger, Log: m.log, LogLevel: d.LogLevel, LogFile: d.LogFile,
 		AccessStore: d.AccessStore, Registrar: d.Registrar, SealKey: d.SealKey, Flags: d.Flags, Version: d.Version,
 		Routes: m.supervisedRoutes(), Page: d.Page, Gateway: d.Gateway, Standbys: d.Channel.Standbys.Count, Metrics: d.Metrics,
-		RequireUpgraded: m.upgradeGate().Require,
 	})
-}
-
-// RequireCurrent is upgrade.Gate.RequireCurrent.
-func (m *Master) RequireCurrent(ctx context.Context, feature string) error {
-	return m.upgradeGate().RequireCurrent(ctx, feature)
-}
-
-// RequireUpgraded is upgrade.Gate.Require.
-func (m *Master) RequireUpgraded(ctx context.Context, feature string) error {
-	return m.upgradeGate().Require(ctx, feature)
-}
-
-func (m *Master) upgradeGate() upgrade.Gate {
-	return upgrade.Gate{Snapshot: m.Snapshot, Masters: m.masters, TLS: m.deps.MasterTLS}
 }
 
 // loop returns the loop of the current term. In a follower it returns a placeholder that fails all

@@ -13,7 +13,6 @@ import (
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/internal/liveness"
-	"mezzo/internal/pause"
 	"mezzo/master/core"
 	"mezzo/master/history"
 	"mezzo/master/httpapi"
@@ -42,26 +41,15 @@ func (m *Master) lead(ctx context.Context) error {
 	}
 }
 
-// yieldTime is how long a master stays out of the elections, so that one of the previous release wins.
-const yieldTime = 10 * time.Second
-
 // serveTerm loads the registry and acts as the leader until t ends. The master is then a follower
 // again.
 func (m *Master) serveTerm(ctx context.Context, info *v1.MasterInfo, t Term) error {
 	defer t.Resign()
-	lends, err := m.checkTerm(t)
-	if err != nil {
-		return pause.For(ctx, yieldTime)
-	}
-	go func() { // It ends with the term. No role begins to lend under this leader.
-		for again := lends; again && pause.For(t.Context(), yieldTime) == nil; {
-			again, _ = m.checkTerm(t)
-		}
-	}()
 	l, err := m.load(info, t)
 	if err != nil {
 		return err
 	}
+	m.release.Store(m.newGate(l, startsCurrent(t)))
 	h := history.Begin(t.Context(), t, m.deps.proofKey(), m.log)
 	m.history.Store(h)
 	m.current.Store(l)
@@ -74,15 +62,6 @@ func (m *Master) serveTerm(ctx context.Context, info *v1.MasterInfo, t Term) err
 		return nil
 	}
 	return err
-}
-
-// checkTerm is upgrade.Gate.CheckTerm. It resigns if that fails.
-func (m *Master) checkTerm(t Term) (lends bool, err error) {
-	if lends, err = m.upgradeGate().CheckTerm(t.Context(), t.Load()); err != nil {
-		t.Resign()
-		m.log.Error("master resigns", "reason", errs.Text(err))
-	}
-	return lends, err
 }
 
 // newIdentity returns a MasterInfo with a fresh master ID, for use in one term.
@@ -121,6 +100,9 @@ func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) 
 	if m.whitelist != nil {
 		initial = append(initial, m.whitelist.event())
 	}
+	if m.IsCurrent() { // The log of a new cluster does not say so yet.
+		initial = append(initial, core.RaiseRelease{})
+	}
 	if m.deps.KeptPorts != nil {
 		initial = append(initial, core.KeepPorts(m.deps.KeptPorts()))
 	}
@@ -137,6 +119,7 @@ func (m *Master) runLoop(ctx context.Context, l *loop.Loop, t Term) (err error) 
 	}
 	if m.contender != nil {
 		group.Go(func() error { m.resignIfStuck(termCtx, l, t); return nil })
+		group.Go(func() error { m.release.Load().Run(termCtx); return nil })
 		group.Go(func() error { return m.history.Load().Run(termCtx) })
 	}
 	err = l.Run(termCtx, initial...)

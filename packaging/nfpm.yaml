@@ -21,7 +21,6 @@ overrides:
 rpm:
   buildhost: reproducible
 scripts:
-  preinstall: packaging/scripts/preinstall.sh
   postinstall: packaging/scripts/postinstall.sh
   preremove: packaging/scripts/preremove.sh
   postremove: packaging/scripts/postremove.sh

@@ -102,7 +102,7 @@ func TestFeaturesOfPeers(t *testing.T) {
 		want string // a part of the error; empty for none
 	}{
 		{&features.Set{Optional: []string{"x"}, Understood: []string{"y"}}, ""},
-		{&features.Set{Release: "mezzo 0.2.0 (v0.2.0)"}, "upgrade that machine to 0.3.0 first"},
+		{&features.Set{Release: "mezzo 0.2.0 (v0.2.0)"}, "upgrade that machine"},
 		{&features.Set{Required: []string{"packed-messages"}}, `the replica at "other:1" requires the feature "packed-messages"`},
 	} {
 		stream, err := api.NewReplicaClient(conn).Deliver(t.Context())

@@ -31,8 +31,6 @@ type API struct {
 	guard *guard.Guard
 	// clusterRange returns the addresses that the cluster network uses, or nil if they are unknown.
 	clusterRange func(context.Context) []netip.Prefix
-	// requireUpgraded returns an error unless all machines know a new feature; see package master/upgrade.
-	requireUpgraded func(ctx context.Context, feature string) error
 
 	mu      sync.Mutex                         // guards changes
 	changes *recent.Map[string, *rate.Limiter] // limits how often each principal changes its own secret, or logs out
@@ -40,12 +38,10 @@ type API struct {
 
 // NewAPI returns the API of a master. k is nil if the master runs without certificates; only WhoAmI
 // and Test work then.
-func NewAPI(
-	st *Store, g *guard.Guard, clusterRange func(context.Context) []netip.Prefix, requireUpgraded func(context.Context, string) error,
-) *API {
+func NewAPI(st *Store, g *guard.Guard, clusterRange func(context.Context) []netip.Prefix) *API {
 	const principals = 10_000
 	return &API{
-		store: st, guard: g, clusterRange: clusterRange, requireUpgraded: requireUpgraded,
+		store: st, guard: g, clusterRange: clusterRange,
 		changes: recent.NewMap[string, *rate.Limiter](principals),
 	}
 }

@@ -188,7 +188,7 @@ func TestGuessesOfAgents(t *testing.T) {
 func TestGuessesAtAgents(t *testing.T) {
 	st, _ := start(t, t.TempDir(), &fakeLog{leader: "self"})
 	testenv.Until(t, "the file is imported", func() bool { return st.state().Version != 0 })
-	api := NewAPI(st, newGuard(t, st, ""), nil, nil)
+	api := NewAPI(st, newGuard(t, st, ""), nil)
 	view, _, _ := st.ForAgents()
 	newAgent := func(n int) *guard.Guard {
 		master := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -270,7 +270,7 @@ func TestChangeOfEndedLogin(t *testing.T) {
 		thief.Go(func() {
 			r := httptest.NewRequest(http.MethodPost, "/password", strings.NewReader(`{"name": "ann", "old_secret": "secret"}`))
 			r.SetBasicAuth("ann", "secret")
-			g.Serve(httptest.NewRecorder(), r, access.Path{}, NewAPI(st, g, nil, nil).ChangePassword)
+			g.Serve(httptest.NewRecorder(), r, access.Path{}, NewAPI(st, g, nil).ChangePassword)
 		})
 		testenv.Until(t, "the thief's change waits for the log", func() bool {
 			stacks := make([]byte, 1<<20)

@@ -47,7 +47,7 @@ func TestReusedTeamStartsClean(t *testing.T) {
 	for _, team := range []string{"old", "old", "new"} { // The second request fails. The last team may be one of an open cluster.
 		ctx := guard.ActingAs(t.Context(), access.Caller{User: "root", Level: access.Admin})
 		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/teams", strings.NewReader(`{"do":"add","reuse":true,"name":"`+team+`"}`))
-		g.Serve(httptest.NewRecorder(), r, access.Path{}, NewAPI(st, g, nil, nil).ChangeTeam)
+		g.Serve(httptest.NewRecorder(), r, access.Path{}, NewAPI(st, g, nil).ChangeTeam)
 		if !st.state().HasTeam(team) {
 			t.Fatalf("there is no team %s", team)
 		}

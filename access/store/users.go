@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -95,28 +94,12 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 			what += " --no-unix-user"
 		} else {
 			what += " --unix-user " + *c.UnixUser
-			err = a.requireUnixUsers(r.Context())
 		}
 	}
 	if err == nil {
 		err = a.change(r, change, what)
 	}
 	respond(w, answer, err)
-}
-
-// requireUnixUsers returns an error unless all machines know Unix users. If an account has a Unix user already, the cluster has passed
-// that check before, so a machine that is down no longer counts.
-func (a *API) requireUnixUsers(ctx context.Context) error {
-	err := a.requireUpgraded(ctx, "Unix users for accounts")
-	if !errors.Is(err, errs.Unavailable) {
-		return err
-	}
-	for _, account := range a.store.state().Accounts {
-		if account.UnixUser != "" {
-			return nil
-		}
-	}
-	return fmt.Errorf("%s: %w", errs.Text(err), errs.Conflict) // After errs.Unavailable, a client says that the change may have been made.
 }
 
 // change applies a caller's change, and writes the audit line.

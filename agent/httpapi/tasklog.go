@@ -159,7 +159,7 @@ func (l *taskLog) drain(limit int64, ended bool, send func(any) error) (more boo
 			return false, err
 		}
 		e := l.event(p)
-		e.Cursor, e.Ordered = l.output.Cursor(), true
+		e.Cursor = l.output.Cursor()
 		if err := send(e); err != nil {
 			return false, err
 		}

@@ -66,11 +66,6 @@ func quotaSetCommand(d cmdutil.Deps) *cobra.Command {
 	cmd.Flags().StringVar(&guarantee, "guarantee", "", "`amounts` to keep free for the role; '' removes the guarantee")
 	cmd.Flags().StringVar(&limit, "limit", "", "maximum `amounts` that the role may use; '' removes the limit")
 	cmd.Flags().BoolVar(&force, "force", false, "set it even if the cluster can't satisfy it now")
-	cmd.Flags().Bool("lend", false, "")
-	cmd.Flags().String("reclaim-after", "", "")
-	for _, flag := range []string{"lend", "reclaim-after"} {
-		_ = cmd.Flags().MarkHidden(flag) // they exist only to name the next step
-	}
 	for _, flag := range []string{"guarantee", "limit"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.NoFileCompletions)
 	}
@@ -93,18 +88,8 @@ func quotaSetCommand(d cmdutil.Deps) *cobra.Command {
 			}
 			return nil
 		}
-		// --lend=false still ends the lending under a leader of 0.3.0, as each UPDATE_QUOTA of this release does.
-		if lend, _ := cmd.Flags().GetBool("lend"); lend || cmd.Flags().Changed("reclaim-after") {
-			return errors.New("roles no longer lend their guarantees, so leave out --lend and --reclaim-after; " +
-				"preemptible jobs borrow idle guarantees, and other work needs a lower --guarantee")
-		}
-		if !slices.ContainsFunc([]string{"guarantee", "limit", "lend"}, cmd.Flags().Changed) {
+		if !cmd.Flags().Changed("guarantee") && !cmd.Flags().Changed("limit") {
 			return fmt.Errorf("quota of role %q: set --guarantee, --limit or both; see `%s --help`", args[0], cmd.CommandPath())
-		}
-		if !cmd.Flags().Changed("lend") {
-			if err := refuseLender(ctx, op, args[0]); err != nil {
-				return err
-			}
 		}
 		if err := errors.Join(
 			fill("guarantee", guarantee, &config.Guarantees, func(q *roleQuota) map[string]float64 { return q.Guarantee }),
@@ -118,21 +103,6 @@ func quotaSetCommand(d cmdutil.Deps) *cobra.Command {
 		// Empty flags may have removed the quota altogether, which is not an error.
 		return printQuota(ctx, d, op, o, args[0], emptyQuota(args[0]))
 	})
-}
-
-// refuseLender returns an error if a leader of 0.3.0 lends the guarantee of a role. Any change of the quota would end that unasked.
-func refuseLender(ctx context.Context, op *cmdutil.Operator, name string) error {
-	type role struct {
-		Name  string `json:"name"`
-		Quota struct {
-			ReclaimAfter float64 `json:"reclaim_after_seconds"`
-		} `json:"quota"`
-	}
-	roles, err := cmdutil.ReadList[role](ctx, op, "roles", nil, client.Everything)
-	if err == nil && slices.ContainsFunc(roles.Items, func(r role) bool { return r.Name == name && r.Quota.ReclaimAfter > 0 }) {
-		return fmt.Errorf("role %q lends its guarantee, which this release can't do; add --lend=false to end the lending", name)
-	}
-	return err
 }
 
 // updateQuota atomically replaces the quotas of the given roles. A config without guarantees and

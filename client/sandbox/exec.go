@@ -11,7 +11,6 @@ import (
 
 	"mezzo/api/mesos/codec"
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/web"
 	"mezzo/client"
 	"mezzo/internal/httpcall"
@@ -68,10 +67,6 @@ func (s *Stream) launch(ctx context.Context, command *agent.Call_LaunchNestedCon
 		Path: web.ExecPath, Query: url.Values{"input": {strconv.FormatBool(s.Stdin != nil)}}, Body: body,
 		Header: http.Header{"Content-Type": {codec.Protobuf.ContentType()}, web.StreamKeyHeader: {s.Key}},
 	})
-	if client.ReasonOf(err) == reasons.UnknownPath {
-		return fmt.Errorf("the agent at %s, or the master that relays to it, runs an earlier release, which may cut off "+
-			"a command's input; upgrade it, or use mezzo 0.3.0 for this command until then", s.Agent)
-	}
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
-	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/web"
 	"mezzo/client"
 	"mezzo/internal/taskstream"
@@ -44,12 +43,6 @@ func TestExecOutcome(t *testing.T) {
 }
 
 func TestExecRefused(t *testing.T) {
-	withAgent(t, func(a *streamAgent) {
-		a.answers = []answer{refusal(http.StatusNotFound, reasons.UnknownPath)}
-		if _, err := a.exec(); err == nil || !strings.Contains(err.Error(), "use mezzo 0.3.0") || a.requests != 1 {
-			t.Errorf("an earlier agent: got %v after %d requests", err, a.requests)
-		}
-	})
 	withAgent(t, func(a *streamAgent) {
 		a.answers = []answer{refusal(http.StatusServiceUnavailable, "")} // the command may have started
 		if _, err := a.exec(); client.StatusOf(err) != http.StatusServiceUnavailable || a.requests != 1 {

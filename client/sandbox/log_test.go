@@ -46,7 +46,7 @@ type marked struct{ io.Writer }
 func (m marked) Write(b []byte) (int, error) { return fmt.Fprintf(m.Writer, "!%s", b) }
 
 func ordered(stream, data, cursor string) web.LogEvent {
-	return web.LogEvent{Stream: stream, Data: []byte(data), Cursor: cursor, Ordered: true}
+	return web.LogEvent{Stream: stream, Data: []byte(data), Cursor: cursor}
 }
 
 func closedChannel() chan struct{} {

@@ -27,7 +27,6 @@ import (
 	"mezzo/internal/supervise"
 	"mezzo/internal/workformat"
 	"mezzo/master"
-	"mezzo/master/upgrade/lenders"
 	"mezzo/network/sitenet"
 	"mezzo/replog"
 	"mezzo/ui"
@@ -144,9 +143,6 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 		return fmt.Errorf("open work_dir: %w", err)
 	}
 	defer lock.Close()
-	if err := lenders.CheckLog(filepath.Join(l.master.WorkDir, "log")); err != nil {
-		return err
-	}
 	l.master.Hostname = cmp.Or(l.hostname, l.master.Hostname)
 	// Decide whether the cluster is open or closed, and set the matching defaults for TLS, logins and
 	// user namespaces.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"runtime/debug"
 
 	"mezzo/access/authority"
@@ -24,7 +23,6 @@ import (
 	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/master/routing"
-	"mezzo/master/upgrade/lenders"
 	"mezzo/network/sitenet"
 	"mezzo/ui"
 	"mezzo/ui/serve"
@@ -72,9 +70,6 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 		return err
 	}
 	if err := backup.CheckWorkDir(d.cfg.WorkDir); err != nil {
-		return err
-	}
-	if err := lenders.CheckLog(filepath.Join(d.cfg.WorkDir, "log")); err != nil {
 		return err
 	}
 	if err := d.resolveSecurity(log); err != nil {

@@ -29,7 +29,7 @@ type Agent struct {
 	ID           ids.AgentID                // assigned when the agent first registered
 	Info         *v1.AgentInfo              // replaced, never changed; its id is set
 	Version      string                     // the version that the agent reported
-	Release      string                     // its release of mezzo, such as "mezzo 0.3.0 (v0.3.0)"; Version is that of Mesos's API
+	Release      string                     // its release of mezzo, such as "mezzo 0.5.0 (v0.5.0)"; Version is that of Mesos's API
 	Platform     string                     // that of its images, such as "linux/amd64"; empty if it has reported none
 	Address      string                     // address of its HTTP API, as "host:port"
 	IP           string                     // IP address of its machine; empty if unknown

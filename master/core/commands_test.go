@@ -46,6 +46,7 @@ var commands = map[string]func(*world, *datadriven.TestData){
 	"hello":      helloCommand,
 	"disconnect": func(w *world, d *datadriven.TestData) { w.step(core.AgentDisconnected{Conn: w.conns[firstArg(d)]}) },
 	"conditions": conditionsCommand,
+	"raise":      func(w *world, _ *datadriven.TestData) { w.step(core.RaiseRelease{}) },
 	"pong":       pongCommand,
 	"pass":       passCommand,
 	"accept":     acceptCommand,

@@ -61,6 +61,9 @@ func (c *Core) checkHello(ev AgentHello) (*hello, error) {
 	if err := features.Link.CheckPeer(h.GetFeatures(), name, "upgrade the masters first; the agent's tasks run on meanwhile"); err != nil {
 		return nil, err
 	}
+	if err := c.checkRelease(name, h.GetFeatures().GetRelease()); err != nil {
+		return nil, err
+	}
 	if err := h.parseAddress(ev.IP); err != nil {
 		return nil, err
 	}

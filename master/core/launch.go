@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 
 	"mezzo/api/errs"
 	"mezzo/api/limits/bounds"
@@ -14,7 +13,6 @@ import (
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/reasons"
-	"mezzo/api/mezzo/uploads"
 	"mezzo/api/wire/features"
 	"mezzo/api/wire/grant"
 	"mezzo/api/wire/link"
@@ -170,13 +168,6 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 		return err
 	}
 	for _, info := range l.infos {
-		if acc.grantOf(info).GetUnixUser() != "" && features.IsBefore04(acc.agent.Release) {
-			return invalid("upgrade the agent %s, because its release would ignore the Unix user of the task's account",
-				acc.agent.Info.GetHostname())
-		}
-		if slices.ContainsFunc(info.GetContainer().GetVolumes(), uploads.IsDirectory) && features.IsBefore04(acc.agent.Release) {
-			return invalid("upgrade the agent %s, because its release can't run a task in an uploaded directory", acc.agent.Info.GetHostname())
-		}
 		if features.IsBefore05(acc.agent.Release) && isConfined(info, l.executor) {
 			return invalid("upgrade the agent %s, because its release would let a task in an internal network reach the outside",
 				acc.agent.Info.GetHostname())

@@ -57,11 +57,6 @@ func quarantinedFramework(f *framework.Framework) []Quarantined {
 }
 
 func quarantinedQuota(q policy.RoleQuota) []Quarantined {
-	if q.Lends && bounds.Role.Check(q.Role) == nil { // see package master/upgrade
-		return []Quarantined{{Role: q.Role, What: "the lending of role " + q.Role, Why: "this release keeps the idle guarantee free for " +
-			"the role, and only preemptible jobs borrow it. An operator can accept that with " +
-			"`mezzo roles quota set " + q.Role + " --lend=false`, or set a lower --guarantee"}}
-	}
 	return quarantinedRole("the quota", q.Role, "An operator can remove it with `mezzo roles quota rm ROLE`; "+
 		"`mezzo roles quota ls -o json` prints the whole name")
 }

@@ -39,10 +39,6 @@ func updateQuota(call *master.Call) (core.Event, error) {
 		if err != nil {
 			return nil, fmt.Errorf("limits of role %q: %w", c.GetRole(), err)
 		}
-		if c.GetLending() != nil {
-			return nil, fmt.Errorf("role %q: roles no longer lend their guarantees, so leave out the field lending (--lend); "+
-				"preemptible jobs borrow idle guarantees without it: %w", c.GetRole(), errs.Invalid)
-		}
 		quotas[c.GetRole()] = allocator.Quota{Guarantee: guarantee, Limit: limit}
 	}
 	return core.SetQuotas{Quotas: quotas, Force: call.GetUpdateQuota().GetForce()}, nil

@@ -49,8 +49,6 @@ type Deps struct {
 	Version     *v1.VersionInfo    // describes the program
 	Standbys    func() int         // counts the agents' standby connections; may be nil
 	Page        http.Handler       // serves the files of the web page; nil: there is none
-	// RequireUpgraded is upgrade.Gate.Require. It is required with an AccessStore.
-	RequireUpgraded func(ctx context.Context, feature string) error
 	// Gateway creates the gateway; nil: there is none.
 	Gateway func(GatewayDeps) Gateway
 	Routes  []Route // further paths to serve
@@ -99,7 +97,7 @@ func New(cfg Config, d Deps) (*Server, error) {
 	reader := &stateReader{loop: d.Loop, guard: d.Guard, documents: documents.NewCache()}
 	calls := &callReader{log: d.Log, limiter: s.limiter, intake: intake.New(maxInFlightCallBytes)}
 	secrets := &secretStore{loop: d.Loop, guard: d.Guard, key: d.SealKey}
-	s.accounts = store.NewAPI(d.AccessStore, d.Guard, reader.clusterRange, d.RequireUpgraded)
+	s.accounts = store.NewAPI(d.AccessStore, d.Guard, reader.clusterRange)
 	s.handlers = map[string]http.HandlerFunc{}
 	if d.Gateway != nil {
 		s.attachGateway(reader)

@@ -20,8 +20,6 @@ type Policy struct {
 	// quotas maps roles to their quota. It contains no zero Quota, and matches the allocator's
 	// quotas.
 	quotas map[string]quota.Quota
-	// lending has the stored reclaim_after_nanos of the roles that lend under a leader of 0.3.0, until an operator sets their quota.
-	lending map[string]int64
 	// weights holds the weight of each role whose weight is not DefaultWeight.
 	weights map[string]Weight
 	// changed holds the roles whose quota or weight was set since TakeChanges last collected the
@@ -42,14 +40,13 @@ func (w Weight) Float() float64 { return float64(w) / float64(DefaultWeight) }
 type RoleQuota struct {
 	Role string
 	quota.Quota
-	Lends bool // a leader of 0.3.0 would lend the guarantee
 }
 
 // New returns a policy without quotas or weights. allowed is the master's --roles: the only roles
 // that may be used. An empty list allows every role.
 func New(allowed []string) *Policy {
 	return &Policy{
-		allowed: allowed, quotas: map[string]quota.Quota{}, lending: map[string]int64{}, weights: map[string]Weight{}, changed: map[string]bool{},
+		allowed: allowed, quotas: map[string]quota.Quota{}, weights: map[string]Weight{}, changed: map[string]bool{},
 	}
 }
 
@@ -97,7 +94,6 @@ func (p *Policy) CheckQuotaRoles(change map[string]quota.Quota, precondition Pre
 func (p *Policy) SetQuotas(change map[string]quota.Quota) {
 	for role, q := range change {
 		p.changed[role] = true
-		delete(p.lending, role)
 		if q.IsZero() {
 			delete(p.quotas, role)
 		} else {
@@ -186,7 +182,7 @@ func (p *Policy) HasLimit(role string) bool {
 func (p *Policy) Quotas() []RoleQuota {
 	all := make([]RoleQuota, 0, len(p.quotas))
 	for _, role := range slices.Sorted(maps.Keys(p.quotas)) {
-		all = append(all, RoleQuota{role, p.quotas[role], p.lending[role] > 0})
+		all = append(all, RoleQuota{role, p.quotas[role]})
 	}
 	return all
 }

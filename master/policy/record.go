@@ -41,7 +41,6 @@ func (p *Policy) records(roles []string) []registry.Change {
 		}
 		out = append(out, registry.Role(role, &pb.Role{
 			Weight: uint32(w), Quota: hasQuota, Guarantee: toRecord(q.Guarantee), Limit: toRecord(q.Limit),
-			ReclaimAfterNanos: p.lending[role],
 		}))
 	}
 	return out
@@ -53,7 +52,6 @@ func (p *Policy) Restore(records map[string]*pb.Role) {
 	for role, r := range records {
 		if r.GetQuota() {
 			p.quotas[role] = quota.Quota{Guarantee: fromRecord(r.GetGuarantee()), Limit: fromRecord(r.GetLimit())}
-			p.lending[role] = r.GetReclaimAfterNanos()
 		}
 		if r.GetWeight() != 0 { // 0 stands for the default weight
 			p.weights[role] = Weight(r.GetWeight())

@@ -14,7 +14,7 @@
 //	registry/authority       the certificate authority of the machines, with its keys encrypted
 //	registry/access          the logins and rules, encrypted
 //	registry/restore         the last restore from a backup, while the cluster is paused after it
-//	registry/features        the format features in use; absent if there are none
+//	registry/features        the format features in use, and the cluster's release; absent if there are none
 //
 // Each agent, framework and role has its own variable, so that a change writes a few hundred bytes,
 // however large the cluster is.

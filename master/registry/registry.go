@@ -30,8 +30,10 @@ const (
 	frameworkPrefix = Prefix + "framework/"
 	secretPrefix    = Prefix + "secret/"
 	maintenanceName = Prefix + "maintenance"
-	featuresName    = Prefix + "features"
 )
+
+// FeaturesName is the name of the variable that lists the registry's format features, and with them the cluster's release.
+const FeaturesName = Prefix + "features"
 
 // AuthorityName is the name of the variable that holds the certificate authority. The variable is
 // not part of the core's state: package enroll writes it, and followers read it too.
@@ -128,9 +130,9 @@ func Maintenance(m *registry.Maintenance) Change { return Change{maintenanceName
 // variable if there are none.
 func Features(s *features.Set) Change {
 	if len(s.GetRequired())+len(s.GetOptional()) == 0 {
-		return Change{Name: featuresName}
+		return Change{Name: FeaturesName}
 	}
-	return Change{featuresName, encode(s)}
+	return Change{FeaturesName, encode(s)}
 }
 
 // Authority returns the change that stores the certificate authority, already encoded and with its

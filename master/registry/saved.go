@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/api/wire/features"
 )
 
@@ -26,7 +28,28 @@ type Saved struct {
 func NewSaved(s *State, release string) *Saved {
 	// Use this release's features. Also keep stored ones that it does not know, because their data is still there.
 	used := features.Registry.Merge(features.Registry.Using(release), s.Features)
-	return &Saved{sums: maps.Clone(s.Sums), unknown: maps.Clone(s.Unknown), features: used}
+	saved := &Saved{sums: maps.Clone(s.Sums), unknown: maps.Clone(s.Unknown), features: used}
+	if isCurrent(s.Features) {
+		saved.RaiseRelease()
+	}
+	return saved
+}
+
+func isCurrent(s *features.Set) bool { return slices.Contains(s.GetRequired(), features.Cluster05) }
+
+// IsCurrent reports whether a value of the variable FeaturesName says that the cluster is at this release.
+func IsCurrent(value []byte) bool {
+	var s features.Set
+	return proto.Unmarshal(value, &s) == nil && isCurrent(&s)
+}
+
+// IsCurrent reports whether the cluster is at this release.
+func (s *Saved) IsCurrent() bool { return isCurrent(s.features) }
+
+// RaiseRelease makes the next Update store that the cluster is at this release. It must not be so yet.
+func (s *Saved) RaiseRelease() {
+	s.features.Required = append(s.features.Required, features.Cluster05)
+	s.featuresSaved = false
 }
 
 // Features returns the features that the registry uses.

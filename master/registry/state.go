@@ -100,9 +100,9 @@ func Decode(v Change) (m proto.Message, err error) {
 	case v.Name == maintenanceName:
 		s := &registry.Maintenance{}
 		m, err = s, decode(v, s, func() string { return maintenanceName })
-	case v.Name == featuresName:
+	case v.Name == FeaturesName:
 		s := &features.Set{}
-		m, err = s, decode(v, s, func() string { return featuresName })
+		m, err = s, decode(v, s, func() string { return FeaturesName })
 	case v.Name == AuthorityName:
 		a := &registry.Authority{}
 		m, err = a, decode(v, a, func() string { return AuthorityName })

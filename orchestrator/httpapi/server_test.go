@@ -35,9 +35,9 @@ type silentMaster struct{}
 func (silentMaster) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	w.WriteHeader(http.StatusInternalServerError)
 }
-func (silentMaster) Secret(_, _ string) ([]byte, error)            { return nil, errs.NotFound }
-func (silentMaster) RequireUpgraded(context.Context, string) error { return nil }
-func (silentMaster) RequireCurrent(context.Context, string) error  { return nil }
+func (silentMaster) Secret(_, _ string) ([]byte, error)           { return nil, errs.NotFound }
+func (silentMaster) IsCurrent() bool                              { return true }
+func (silentMaster) RequireCurrent(context.Context, string) error { return nil }
 
 func (silentMaster) KeepPorts(ids.FrameworkID, []*v1.Port) error { return nil }
 

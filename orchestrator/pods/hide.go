@@ -2,13 +2,10 @@ package pods
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"mezzo/access"
 	"mezzo/api/errs"
@@ -72,24 +69,8 @@ func withoutValues(pod object.Object) object.Object {
 // sealedMark begins an encrypted revision in the log. That is no JSON, so a master that can't decrypt it refuses the whole namespace.
 const sealedMark = "sealed:"
 
-// A leader asks at most every upgradeCheckInterval whether the upgrade is over, and waits upgradeCheckTimeout for the other masters.
-const upgradeCheckInterval, upgradeCheckTimeout = time.Minute, 2 * time.Second
-
-// seals reports whether revisions are saved encrypted. They are not while a machine is known to run the previous release.
-func (t *term) seals() bool {
-	if t.deps.SealKey == nil {
-		return false
-	}
-	t.upgradeMu.Lock()
-	defer t.upgradeMu.Unlock()
-	if !t.upgraded && time.Since(t.upgradeChecked) >= upgradeCheckInterval {
-		ctx, cancel := context.WithTimeout(t.ctx, upgradeCheckTimeout)
-		defer cancel()
-		t.upgraded = !errors.Is(t.requireCurrent(ctx, "encrypted pods"), errs.Unsupported)
-		t.upgradeChecked = time.Now()
-	}
-	return t.upgraded
-}
+// seals reports whether revisions are saved encrypted. They are not while a master of the previous release may lead again.
+func (t *term) seals() bool { return t.deps.SealKey != nil && t.isCurrent() }
 
 // seal returns the value of a revision's variable.
 func (n *namespace) seal(variable string, r *history.Revision) ([]byte, error) {

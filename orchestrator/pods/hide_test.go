@@ -2,7 +2,6 @@ package pods
 
 import (
 	"bytes"
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -12,13 +11,12 @@ import (
 	"mezzo/access"
 	"mezzo/access/authority"
 	"mezzo/access/guard"
-	"mezzo/api/errs"
 	"mezzo/orchestrator/pods/history"
 	"mezzo/orchestrator/pods/object"
 	"mezzo/replog/state"
 )
 
-func (openMaster) RequireCurrent(context.Context, string) error { return nil }
+func (openMaster) IsCurrent() bool { return true }
 
 func podWithPassword() *history.Revision {
 	pod := &object.Object{Kind: object.Pod, Metadata: object.Meta{Name: "p", Annotations: map[string]string{appliedAnnotation: "canary"}}}
@@ -47,15 +45,15 @@ func TestViewerSeesNoValues(t *testing.T) {
 }
 
 func TestPodsAreEncryptedAfterTheUpgrade(t *testing.T) {
-	for _, gate := range []error{errs.Unsupported, nil} {
+	for _, upgraded := range []bool{false, true} {
 		n := openShop(t, nil)
 		n.term.deps.SealKey = authority.SealKey{1}
-		n.term.requireCurrent = func(context.Context, string) error { return gate }
+		n.term.isCurrent = func() bool { return upgraded }
 		pod, name := podWithPassword(), n.prefix+"2"
 		pod.Number = 2
 		value, err := n.seal(name, pod)
-		if err != nil || bytes.Contains(value, []byte("canary")) != (gate != nil) {
-			t.Errorf("if the gate answers %v, the log has %q, %v", gate, value, err)
+		if err != nil || bytes.Contains(value, []byte("canary")) == upgraded {
+			t.Errorf("upgraded: %t; the log has %q, %v", upgraded, value, err)
 		}
 		if err := n.load([]state.Variable{state.Restore(name, 1, value)}); err != nil {
 			t.Fatal(err)

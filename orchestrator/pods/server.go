@@ -54,15 +54,15 @@ type Master interface {
 	http.Handler
 	Guard() *guard.Guard
 	Ledger() *ledger.Ledger
-	RequireCurrent(ctx context.Context, feature string) error // as upgrade.Gate.RequireCurrent
+	IsCurrent() bool // as upgrade.Gate.IsCurrent
 }
 
 // Server serves the API while its master leads. Call Attach before anything else. All other methods are safe for concurrent use.
 type Server struct {
-	deps           Deps                                            // as passed to New
-	master         inprocess.Master                                // the master's public API
-	guard          *guard.Guard                                    // decides who may do what
-	requireCurrent func(ctx context.Context, feature string) error // see Master
+	deps      Deps             // as passed to New
+	master    inprocess.Master // the master's public API
+	guard     *guard.Guard     // decides who may do what
+	isCurrent func() bool      // see Master
 
 	memory, streams *ledger.Shared // the teams' memory, and the accounts' open streams
 	writes          *ledger.Meter  // the bytes that each team writes to the log
@@ -87,7 +87,7 @@ func New(d Deps) *Server {
 // Attach connects s to its master, which must not be running yet.
 func (s *Server) Attach(m Master) {
 	s.master = inprocess.Master{Handler: m, Component: "pods"}
-	s.guard, s.requireCurrent = m.Guard(), m.RequireCurrent
+	s.guard, s.isCurrent = m.Guard(), m.IsCurrent
 	l := m.Ledger()
 	s.memory, s.streams, s.writes = l.Shared(ledger.ServiceMemory), l.Shared(ledger.Streams), l.Meter(ledger.LogWrites)
 	s.watchTime = ledger.NewMeter(l.Settings().Limit(ledger.SchedulerTime))

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
@@ -37,10 +36,6 @@ type term struct {
 	mu         sync.Mutex            // protects the fields below, namespace.users, and additions to running
 	namespaces map[string]*namespace // by team: those that have variables or users
 	running    supervise.Group       // the runners
-
-	upgradeMu      sync.Mutex // protects the two fields below; see seals
-	upgraded       bool
-	upgradeChecked time.Time
 }
 
 // startTerm loads the namespaces that the log has, and starts their runners.

@@ -138,7 +138,6 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 		if plan, err = t.core.Submit(time.Now(), *s, t.author(c)); err != nil {
 			return api.Plan{}, err
 		}
-		t.noteInternalNetworks(all...)
 		t.recordPlan(c, "", plan)
 		t.recordPolicies(c, plan)
 		t.resume()

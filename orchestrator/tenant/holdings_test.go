@@ -25,9 +25,15 @@ import (
 // idleMaster is a master without tasks.
 type idleMaster struct{ http.Handler }
 
-func (idleMaster) Secret(_, _ string) ([]byte, error)            { return nil, nil }
-func (idleMaster) RequireUpgraded(context.Context, string) error { return nil }
-func (idleMaster) RequireCurrent(context.Context, string) error  { return nil }
+func (idleMaster) Secret(_, _ string) ([]byte, error)           { return nil, nil }
+func (idleMaster) IsCurrent() bool                              { return true }
+func (idleMaster) RequireCurrent(context.Context, string) error { return nil }
+
+// mixedMaster leads a cluster whose upgrade is not over.
+type mixedMaster struct{ idleMaster }
+
+func (mixedMaster) IsCurrent() bool                              { return false }
+func (mixedMaster) RequireCurrent(context.Context, string) error { return errs.Unsupported }
 
 func (idleMaster) KeepPorts(ids.FrameworkID, []*v1.Port) error { return nil }
 

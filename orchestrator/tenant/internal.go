@@ -2,14 +2,12 @@ package tenant
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"mezzo/api/errs"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
-	"mezzo/api/wire/features"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -133,26 +131,9 @@ func checkGuests(inUse []state.Granted, project string, declared map[string]bool
 	return nil
 }
 
-// requireInternalNetworks returns an errs.Unsupported if a machine is known to run a release that ignores internal networks. A machine
-// that is away does not count: features.InternalNetworks stops such a master, and the leader sends such an agent no confined task.
+// requireInternalNetworks returns an errs.Unsupported while the cluster may have a machine that ignores internal networks.
 func (t *tenant) requireInternalNetworks(ctx context.Context) error {
-	if slices.Contains(t.header.Features.GetRequired(), features.InternalNetworks) {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, usesPatience)
 	defer cancel()
-	if err := t.set.deps.Master.RequireCurrent(ctx, "internal networks"); errors.Is(err, errs.Unsupported) {
-		return err
-	}
-	return nil
-}
-
-// noteInternalNetworks lists features.InternalNetworks in the header if one of the accepted services declares such a network.
-func (t *tenant) noteInternalNetworks(accepted ...*spec.Service) {
-	required := t.header.Features.GetRequired()
-	declares := func(s *spec.Service) bool { return len(s.Task.InternalNetworks) > 0 }
-	if slices.ContainsFunc(accepted, declares) && !slices.Contains(required, features.InternalNetworks) {
-		used := append(slices.Clone(required), features.InternalNetworks)
-		t.header.Features = features.Services.Merge(features.Services.Using(t.set.cfg.Release, used...), t.header.Features)
-	}
+	return t.set.deps.Master.RequireCurrent(ctx, "internal networks")
 }

@@ -2,7 +2,6 @@ package tenant
 
 import (
 	"errors"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
-	"mezzo/api/wire/features"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -68,23 +66,18 @@ func TestInternalNetworksOfSubmissions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		one.noteInternalNetworks(&sub.Project.Services[0])
-		one.noteFeatures()
 		return plan.Changes[0]
 	}
 
-	one.set.deps.Master = mixedMaster{answer: errs.Unsupported}
+	one.set.deps.Master = mixedMaster{}
 	if _, err := confined("a", inNetworks("back!")); !errors.Is(err, errs.Unsupported) {
 		t.Errorf("with a machine of the previous release: got %v", err)
 	}
-	one.set.deps.Master = mixedMaster{}
+	one.set.deps.Master = idleMaster{}
 	up("a", "back")
 	up("mixed", "back front")
 	if c := up("a", "back!"); c.Action != api.Update || len(c.Differences) != 1 {
 		t.Errorf("the key has changed: got %+v", c)
-	}
-	if !slices.Contains(one.header.Features.GetRequired(), features.InternalNetworks) {
-		t.Error("a master of the previous release would load the team")
 	}
 	if c := up("mixed", "back front"); c.Action != api.Adjust {
 		t.Errorf("a service that keeps its way out: got %+v", c)

@@ -1,9 +1,7 @@
 package tenant
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -25,25 +23,12 @@ func isHidden(v spec.Variable) bool { return v.Value != "" && !v.Template }
 // sealName binds encrypted variables to their team.
 func (t *tenant) sealName() string { return "the variables of a job of team " + t.team }
 
-// checkSealsEnv sets set.sealsEnv if a new job has variables to encrypt, unless a machine is known to run the previous release. A master
-// of that release that is down now will refuse the team's records; see features.SealedEnv.
-func (set *Set) checkSealsEnv(ctx context.Context, task *spec.Task) {
-	if set.deps.SealKey == nil || set.sealsEnv.Load() || !slices.ContainsFunc(task.Env, isHidden) {
-		return
-	}
-	patient, cancel := context.WithTimeout(ctx, usesPatience)
-	defer cancel()
-	if err := set.deps.Master.RequireCurrent(patient, "encrypted variables of jobs"); !errors.Is(err, errs.Unsupported) && ctx.Err() == nil {
-		set.sealsEnv.Store(true)
-	}
-}
-
 // sealEnv moves the values of a new job's variables into task.SealedEnv. Masters without a key store them as they are. During an upgrade,
 // the values that look secret become secrets of the team instead, which the previous release understands. Call spec.Project.Seal next.
 //
 // Errors: errs.Invalid.
 func (t *tenant) sealEnv(task *spec.Task) (err error) {
-	key, seals := t.set.deps.SealKey, t.set.sealsEnv.Load()
+	key, seals := t.set.deps.SealKey, t.set.deps.Master.IsCurrent()
 	values := map[string]string{}
 	for i, v := range task.Env {
 		switch {

@@ -8,7 +8,6 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/authority"
-	"mezzo/api/errs"
 	"mezzo/api/mesos/secrets"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
@@ -33,7 +32,6 @@ func shopWithKey(t *testing.T, key seal.Key) (*tenant, *vaultMaster) {
 // submitTask submits a job with the task and an image.
 func submitTask(t *testing.T, one *tenant, id string, task spec.Task) error {
 	task.Image.Name = "x"
-	one.set.checkSealsEnv(t.Context(), &task)
 	sub := &api.OneOffSubmission{ID: id, Job: spec.OneOff{Name: "j", Task: task}}
 	return one.submitOneOff(t.Context(), access.Caller{Principal: "ann", Level: access.Admin}, sub, nil, &problems{})
 }
@@ -71,10 +69,8 @@ func TestJobVariablesAreHidden(t *testing.T) {
 		if got, _ := launchedEnv(one, jobs[0]); !slices.Equal(got, []string{"canary-1", "canary-2"}) {
 			t.Errorf("with the key %v, the launch has the secrets %q", key, got)
 		}
-		one.noteFeatures()
-		required := slices.Contains(one.header.Features.GetRequired(), "sealed-env")
-		if inClear := bytes.Contains(encode(jobs[0]), []byte("canary")); inClear == (key != nil) || required != (key != nil) {
-			t.Errorf("with the key %v, the stored job has clear text: %t; the feature is required: %t", key, inClear, required)
+		if inClear := bytes.Contains(encode(jobs[0]), []byte("canary")); inClear == (key != nil) {
+			t.Errorf("with the key %v, the stored job has clear text: %t", key, inClear)
 		}
 		if key == nil {
 			continue
@@ -92,17 +88,16 @@ func TestJobVariablesAreHidden(t *testing.T) {
 // A master of the previous release may lead again, so the job must be stored in a form that it understands.
 func TestJobVariablesDuringUpgrade(t *testing.T) {
 	one, m := shopWithKey(t, &authority.SealKey{1})
-	one.set.deps.Master = mixedMaster{answer: errs.Unsupported}
+	one.set.deps.Master = mixedMaster{}
 	if err := submitTask(t, one, "j", spec.Task{Env: jobEnv}); err != nil {
 		t.Fatal(err)
 	}
-	one.noteFeatures()
 	job := one.core.VersionSpecs()[0]
 	if stored := string(encode(job)); strings.Contains(stored, "canary-1") || !strings.Contains(stored, "canary-2") {
 		t.Errorf("the stored job is %s", stored)
 	}
-	if required := one.header.Features.GetRequired(); len(required) > 0 || m.values[job.Task.Secrets()[0]] != `{"API_TOKEN":"canary-1"}` {
-		t.Errorf("the team requires %v, and the vault has %v", required, m.values)
+	if m.values[job.Task.Secrets()[0]] != `{"API_TOKEN":"canary-1"}` {
+		t.Errorf("the vault has %v", m.values)
 	}
 }
 

@@ -3,7 +3,6 @@ package tenant
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,16 +33,6 @@ func (set *Set) SubmitJob(
 	if err := set.checkSeesVariables(ctx, c, api.Scope{Team: team, Project: s.Job.Project}); err != nil {
 		return job, false, err
 	}
-	if s.Job.Task.Directory != "" {
-		if err := set.requireDirectories(ctx); err != nil {
-			return job, false, err
-		}
-	}
-	var mixed error // why an array can't be stored as a range
-	if s.Terms.Elements() > 0 {
-		mixed = set.requireRanges(ctx)
-	}
-	set.checkSealsEnv(ctx, &s.Job.Task)
 	var found problems
 	volumes := s.Job.Task.Volumes()
 	found.add("", set.checkPersistent(ctx, c, team, volumes))
@@ -52,10 +41,6 @@ func (set *Set) SubmitJob(
 		if job, known = one.oneOff(s.ID); known {
 			return nil
 		}
-		if mixed != nil && s.Terms.Elements() > api.MaxListed {
-			return mixed
-		}
-		one.core.OneOffs().Mixed = mixed != nil
 		err = one.submitOneOff(set.ctx, c, s, elsewhere, &found)
 		job, _ = one.oneOff(s.ID)
 		return err
@@ -72,23 +57,6 @@ func (set *Set) SubmitJob(
 		_, err = set.planAfterSurveys(ctx, team, func(one *tenant) (api.Plan, error) { return api.Plan{}, submit(one) })
 	}
 	return job, known, err
-}
-
-// requireRanges returns an errs.Unsupported or an errs.Conflict unless all masters can read an array that is stored as a range. A master
-// that was upgraded can't go back, so a later outage of one does not matter.
-func (set *Set) requireRanges(ctx context.Context) error {
-	if set.upgraded.Load() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, usesPatience) // A small array does not wait long for a silent master.
-	defer cancel()
-	err := set.deps.Master.RequireUpgraded(ctx, "arrays of more than 1,000 elements")
-	if err == nil {
-		set.upgraded.Store(true)
-	} else if errors.Is(err, errs.Unavailable) { // After that class, a client repeats its request.
-		err = fmt.Errorf("%s: %w", errs.Text(err), errs.Conflict)
-	}
-	return err
 }
 
 // submitOneOff checks a new job of caller c, and records any problems in found. It adds the job only if found has no problems.
@@ -131,9 +99,7 @@ func (t *tenant) submitOneOff(
 			return err
 		}
 	}
-	t.sealedEnv = t.sealedEnv || len(job.Task.SealedEnv) > 0
 	t.core.OneOffs().Submit(time.Now(), s, job, t.author(c), elsewhere)
-	t.noteInternalNetworks(job)
 	if s.Pull != nil {
 		t.recordOneOff(c, s.ID, "pull of the image "+job.Task.Image.Name)
 	} else {

@@ -2,12 +2,9 @@ package tenant
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"mezzo/access"
-	"mezzo/api/errs"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/state"
@@ -31,17 +28,8 @@ func (set *Set) ChangeJob(ctx context.Context, c access.Caller, team string, req
 
 // SetQueueDefaults replaces the defaults of a team's new one-off jobs.
 //
-// Errors: as for Submit; errs.Unsupported or errs.Conflict unless all machines are known to be upgraded.
+// Errors: as for Submit.
 func (set *Set) SetQueueDefaults(ctx context.Context, d api.QueueDefaults) error {
-	if d.Preemptible {
-		err := set.deps.Master.RequireUpgraded(ctx, "defaults for the queue")
-		if errors.Is(err, errs.Unavailable) { // After that class, a client says that the change may have been made.
-			err = fmt.Errorf("%s: %w", errs.Text(err), errs.Conflict)
-		}
-		if err != nil {
-			return err
-		}
-	}
 	return set.with(ctx, d.Team, func(one *tenant) error {
 		one.core.OneOffs().SetDefaults(d)
 		one.dirty = true

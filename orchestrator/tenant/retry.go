@@ -21,11 +21,6 @@ import (
 //
 // Errors: as for Submit; errs.NotFound.
 func (set *Set) RetryJobs(ctx context.Context, c access.Caller, request api.OneOffRetry) (answer api.Retried, err error) {
-	if request.Directory != "" {
-		if err := set.requireDirectories(ctx); err != nil {
-			return answer, err
-		}
-	}
 	unused, err := set.unusedAttempts(ctx, request)
 	if err != nil {
 		return answer, err

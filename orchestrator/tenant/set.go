@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"mezzo/access/guard"
@@ -72,8 +71,8 @@ type Master interface {
 	KeepPorts(ids.FrameworkID, []*v1.Port) error
 	// SetRoutes replaces the host names of a framework's running tasks.
 	SetRoutes(ids.FrameworkID, []sites.TaskRoutes) error
-	RequireUpgraded(ctx context.Context, feature string) error // as upgrade.Gate.Require
-	RequireCurrent(ctx context.Context, feature string) error  // as upgrade.Gate.RequireCurrent
+	IsCurrent() bool                                          // as upgrade.Gate.IsCurrent
+	RequireCurrent(ctx context.Context, feature string) error // as upgrade.Gate.RequireCurrent
 	// Secret returns the value of a stored secret. It checks no permission.
 	Secret(principal, name string) ([]byte, error)
 }
@@ -105,10 +104,6 @@ type Set struct {
 	bucketSurveys, agentSurveys lastSurveys
 	// unreadable is set if the log has a tenant that this release can't identify. It never changes after Start.
 	unreadable error
-	// upgraded is set once all masters are known to read arrays that are stored as ranges.
-	upgraded atomic.Bool
-	// sealsEnv is set once the upgrade to a release that reads spec.Task.SealedEnv is over.
-	sealsEnv atomic.Bool
 
 	mu      sync.Mutex         // protects tenants, and additions to running
 	tenants map[string]*tenant // by team

@@ -81,7 +81,6 @@ type memory struct {
 	seen       cluster.Observation     // what the core has got from the observer
 	seenCopies cluster.SeenInventories // what it has got from the inventories
 	sweepIsDue bool                    // some of the tenant's secrets may be unused
-	sealedEnv  bool                    // the tenant has accepted a job with spec.Task.SealedEnv
 	charged    int64                   // the bytes of memory that the team's account pays for
 	measured   time.Time               // when charged was set
 	behind     time.Time               // when it began a rest, if it has had unread input ever since; see isStale
@@ -384,7 +383,6 @@ func (t *tenant) flush(ctx context.Context) error {
 		stored := t.noteFailures(start, &effects)
 		events := causesFirst(t.recorded, effects.Events)
 		t.recorded = nil
-		t.noteFeatures()
 		if err := t.commit(ctx, slices.Concat(changes, t.eventRecords(events), stored)); err != nil {
 			return err
 		}
@@ -403,38 +401,6 @@ func (t *tenant) flush(ctx context.Context) error {
 		t.perform(ctx, &effects)
 	}
 	return nil
-}
-
-// noteFeatures lists in the header what an earlier release must not ignore, for as long as the core uses it.
-func (t *tenant) noteFeatures() {
-	var used []string
-	if t.core.HasAliases() {
-		used = append(used, features.VolumeAliases)
-	}
-	if len(t.set.deps.Names.Of(t.team)) > 0 {
-		used = append(used, features.HostNames)
-	}
-	if t.core.OneOffs().HasRanges() {
-		used = append(used, features.ArrayRanges)
-		t.set.upgraded.Store(true)
-	}
-	required := t.header.Features.GetRequired()
-	if t.core.OneOffs().AddedDirectory || slices.Contains(required, features.Directories) {
-		used = append(used, features.Directories)
-	}
-	if slices.Contains(required, features.InternalNetworks) {
-		used = append(used, features.InternalNetworks)
-	}
-	if t.sealedEnv || slices.Contains(required, features.SealedEnv) {
-		used = append(used, features.SealedEnv)
-		t.set.sealsEnv.Store(true)
-	}
-	differs := func(name string) bool { return slices.Contains(used, name) != slices.Contains(required, name) }
-	all := []string{features.VolumeAliases, features.HostNames, features.ArrayRanges, features.Directories, features.SealedEnv}
-	if !slices.ContainsFunc(all, differs) {
-		return
-	}
-	t.header.Features = features.Services.Merge(features.Services.Using(t.set.cfg.Release, used...), t.header.Features)
 }
 
 // commit saves changes, together with the header if that has changed. A new tenant is saved only with other changes.

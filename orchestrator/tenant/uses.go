@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"mezzo/api/errs"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/orchestrator/taskinfo"
@@ -13,18 +12,6 @@ import (
 
 // usesPatience is how long Uses, or a search for hints in other teams, waits for a tenant that is busy.
 const usesPatience = 2 * time.Second
-
-// requireDirectories returns an errs.Unsupported if a machine is known to run a release without spec.Task.Directory. A machine that
-// is away does not count, so that people can submit jobs while a master is down. If that master returns with 0.3.0,
-// features.Directories keeps it from running them.
-func (set *Set) requireDirectories(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, usesPatience)
-	defer cancel()
-	if err := set.deps.Master.RequireUpgraded(ctx, "jobs with --upload"); errors.Is(err, errs.Unsupported) {
-		return err
-	}
-	return nil
-}
 
 // Uses returns the uploads that the kept versions of all services need. For a tenant that is not loaded or does not
 // answer, that is all uploads of its team.

@@ -3,11 +3,8 @@ package tenant
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
-	"reflect"
-	"slices"
 	"time"
 
 	"mezzo/api/errs"
@@ -29,34 +26,19 @@ const visitsAtOnce = 32
 // examineSites finds out what the core must know about sites before some services of a project change. next returns their new specs,
 // and runs in the tenant's goroutine. The slow parts run in the caller's. A dry run sends no request to a replica.
 //
-// Errors: errs.Unsupported if a service sets an option that a machine of the cluster does not know; errs.Unavailable; those
-// of Set.with.
+// Errors: errs.Unavailable; those of Set.with.
 func (set *Set) examineSites(
 	ctx context.Context, scope api.Scope, dryRun bool, next func(*tenant) []*spec.Service,
 ) (state.SiteFacts, error) {
 	team, project := scope.Team, scope.Project
 	var visits []state.Visit
-	var changesNames, changesOptions bool
 	err := set.with(ctx, team, func(one *tenant) error {
-		specs := next(one)
-		for _, s := range specs {
-			current := one.core.Spec(project, s.Name)
-			changesNames = changesNames || current != nil && !slices.Equal(current.Task.Routes(), s.Task.Routes())
-			changesOptions = changesOptions || !reflect.ValueOf(s.Site).IsZero()
-		}
 		if !dryRun {
-			visits = one.core.Visits(project, specs)
+			visits = one.core.Visits(project, next(one))
 		}
 		return nil
 	})
 	var facts state.SiteFacts
-	if err == nil && (changesNames || changesOptions) {
-		// A machine that is away does not count, so that a site can change while a master is down.
-		outdated := set.deps.Master.RequireUpgraded(ctx, "the options of a site, such as x-mezzo.affinity")
-		if facts.IsMixed = errors.Is(outdated, errs.Unsupported); facts.IsMixed && changesOptions {
-			err = outdated
-		}
-	}
 	if err == nil {
 		facts.Answers = set.askReplicas(ctx, visits)
 		facts.Silent = silentNames(visits, facts.Answers)

@@ -80,7 +80,6 @@ type UserChange struct {
 	// Reuse, for Add, accepts the name of a removed account or team. The new account gets what that one has left behind.
 	Reuse bool `json:"reuse,omitempty"`
 	// UnixUser, for Add and Set, is a name in the agents' /etc/passwd, a UID, or UID:GID. An empty string removes the Unix user.
-	// The master refuses a Unix user until all masters and agents run 0.4.0. A master of 0.3.0 ignores the field.
 	UnixUser *string `json:"unix_user,omitempty"`
 }
 

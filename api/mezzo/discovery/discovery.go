@@ -32,10 +32,8 @@ const LeaderName = "leader.mesos"
 
 // The revisions of mezzo's own API. A client checks the revision before a request that an earlier master would misunderstand.
 const (
-	// OldestRevision is the revision of release 0.3.0, the oldest whose masters this release's clients work with.
-	OldestRevision = 7
-	// Revision04 is the revision of release 0.4.0.
-	Revision04 = 8
+	// OldestRevision is the revision of release 0.4.0, the oldest whose masters this release's clients work with.
+	OldestRevision = 8
 	// APIRevision is the revision of this release. All that this release adds to the API shares it.
 	APIRevision = 9
 )

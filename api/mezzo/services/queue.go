@@ -90,7 +90,7 @@ type ArrayStatus struct {
 	Indexes IndexList `json:"indexes,omitzero"`
 }
 
-// UnmarshalJSON also reads the counts of release 0.3.0, which lack FailedCount.
+// UnmarshalJSON also reads stored counts that lack FailedCount.
 func (a *ArrayStatus) UnmarshalJSON(data []byte) error {
 	type plain ArrayStatus
 	err := json.Unmarshal(data, (*plain)(a))
@@ -121,7 +121,7 @@ type ElementEnds struct {
 	Reason   string   `json:"reason,omitempty"`
 	ExitCode *int     `json:"exit_code,omitempty"`
 	Retried  int      `json:"retried,omitempty"` // the ID of the last task is ID.INDEX if this is 0, ID.INDEX~2 if it is 1, and so on
-	// AgentID and Host are empty if the last attempt had no task. They can also be empty if a master of release 0.3.0 has led the array.
+	// AgentID and Host are empty if the last attempt had no task. Old records can lack them too.
 	AgentID string `json:"agent_id,omitempty"`
 	Host    string `json:"host,omitempty"`
 	// FrameworkID, if it is empty, is that of ArrayEnds.Whole. A team that has been idle gets a new one, so a retry can have another.

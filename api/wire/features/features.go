@@ -57,12 +57,16 @@ const SealedEnv = "sealed-env"
 // The marks of releases. Release05 marks the files that release 0.5.0 has used, so that 0.4.0 refuses them: an agent's files, a replica's
 // log directory, and the registry in a backup. Each daemon marks only its own files. The mark never enters the replicated log of a running
 // cluster or a handshake, so the machines that still run 0.4.0 keep working during a rolling upgrade, and can still lead.
-// The same files keep Release04, which shows that no role lends its guarantee. This release accepts and removes Release03.
+// The same files keep Release04. This release accepts and removes Release03.
 const (
 	Release03 = "release-0.3"
 	Release04 = "release-0.4"
 	Release05 = "release-0.5"
 )
+
+// Cluster05 is the cluster's release. The registry requires it once all masters and agents run 0.5.0, and for good. So no older master
+// leads after that. See package master/upgrade.
+const Cluster05 = "cluster-0.5"
 
 // The formats.
 var (
@@ -71,7 +75,7 @@ var (
 		Feature{Name: Release04, Required: true}, Feature{Name: Release05, Required: true})
 	// Registry is the masters' registry, in the replicated log and in backups.
 	Registry = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true},
-		Feature{Name: Release05, Required: true})
+		Feature{Name: Release05, Required: true}, Feature{Name: Cluster05, Required: true})
 	// Services is the state of one tenant's services, in the replicated log.
 	Services = newFormat(Feature{Name: VolumeAliases, Required: true}, Feature{Name: HostNames, Required: true},
 		Feature{Name: ArrayRanges, Required: true}, Feature{Name: Directories, Required: true},

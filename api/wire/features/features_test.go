@@ -64,16 +64,17 @@ func TestSets(t *testing.T) {
 // TestCheckPeer checks which releases this one works with.
 func TestCheckPeer(t *testing.T) {
 	for release, refused := range map[string]bool{
-		"mezzo 0.1.0 (v0.1.0)": true, "mezzo 0.2.0 (v0.2.0)": true, "mezzo 0.3.0 (v0.3.0)": false, "mezzo 0.20.0": false,
+		"mezzo 0.1.0 (v0.1.0)": true, "mezzo 0.2.0 (v0.2.0)": true, "mezzo 0.3.0 (v0.3.0)": true,
+		"mezzo 0.4.0 (v0.4.0)": false, "mezzo 0.20.0": false,
 	} {
 		err := Link.CheckPeer(&Set{Release: release}, "the agent", "upgrade")
-		if errors.Is(err, errs.Unsupported) != refused || refused && !strings.Contains(err.Error(), "to 0.3.0 first") {
+		if errors.Is(err, errs.Unsupported) != refused || refused && !strings.Contains(err.Error(), "upgrade that machine") {
 			t.Errorf("%s: got %v, want a refusal: %t", release, err, refused)
 		}
 	}
 }
 
-// TestPreviousRelease checks that release 0.3.0 accepts the handshakes of this release, and that this release accepts its marks.
+// TestPreviousRelease checks that the previous release accepts the handshakes of this one, and that this one accepts earlier marks.
 func TestPreviousRelease(t *testing.T) {
 	for _, protocol := range []*Format{Link, Replicas} {
 		if s := protocol.Handshake("test"); len(s.GetRequired()) > 0 {

@@ -7,24 +7,18 @@ import (
 	"mezzo/api/errs"
 )
 
-// IsBefore05 reports whether a release, as Set.Release names it, lacks the features of 0.5.0. They wait until no machine runs it;
-// see package master/upgrade.
+// IsBefore05 reports whether a release, as Set.Release names it, lacks the features of 0.5.0; see package master/upgrade.
 //
-//mezzo:readstext because the master keeps only the name of an agent's release
+//mezzo:readstext because the name of its release is all that a peer sends about its age
 func IsBefore05(release string) bool {
-	return IsBefore04(release) || strings.HasPrefix(release, "mezzo 0.4.")
+	return isTooOld(release) || strings.HasPrefix(release, "mezzo 0.4.")
 }
 
-// IsBefore04 is IsBefore05 for the features of 0.4.0.
-//
-//mezzo:readstext because the master keeps only the name of an agent's release
-func IsBefore04(release string) bool { return strings.HasPrefix(release, "mezzo 0.3.") }
-
-// isTooOld reports whether a release is older than the previous one. This release neither works with it nor upgrades from it.
+// isTooOld reports whether a release is older than the previous one. This release does not work with such a peer.
 //
 //mezzo:readstext because the name of its release is all that a peer sends about its age
 func isTooOld(release string) bool {
-	return strings.HasPrefix(release, "mezzo 0.1.") || strings.HasPrefix(release, "mezzo 0.2.")
+	return strings.HasPrefix(release, "mezzo 0.1.") || strings.HasPrefix(release, "mezzo 0.2.") || strings.HasPrefix(release, "mezzo 0.3.")
 }
 
 // CheckPeer is like Check for the Set of a handshake. It also refuses a peer whose release is too old.
@@ -32,7 +26,7 @@ func isTooOld(release string) bool {
 // Errors: errs.Unsupported.
 func (f *Format) CheckPeer(s *Set, peer, advice string) error {
 	if isTooOld(s.GetRelease()) {
-		return fmt.Errorf("%s runs %.*q, which this release does not work with: upgrade that machine to 0.3.0 first: %w",
+		return fmt.Errorf("%s runs %.*q, which this release does not work with: upgrade that machine: %w",
 			peer, maxNameLen, s.GetRelease(), errs.Unsupported)
 	}
 	return f.Check(s, peer, advice)
@@ -45,7 +39,7 @@ func (f *Format) CheckPeer(s *Set, peer, advice string) error {
 //
 // Errors: errs.Unsupported.
 func CheckWriter(release, what, step string) error {
-	if !isTooOld(release) {
+	if !isTooOld(release) || strings.HasPrefix(release, "mezzo 0.3.") {
 		return nil
 	}
 	return fmt.Errorf("%s is from %.*q, which is too old for this release. Nothing was changed. Use release 0.3.0 to %s, "+

@@ -32,8 +32,7 @@ type Grant struct {
 	// The features of the host that it may use. Unset allows none.
 	Host *Permission `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
 	// The Unix user of the account, as NAME, UID or UID:GID; empty if the account has none. A container
-	// that uses the host's files or shared storage runs as this user, and as no other. An agent of 0.3.0
-	// ignores the field, so the master sends it no such grant.
+	// that uses the host's files or shared storage runs as this user, and as no other.
 	UnixUser      string `protobuf:"bytes,3,opt,name=unix_user,json=unixUser,proto3" json:"unix_user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -556,15 +556,14 @@ func (x *Ended) GetNumber() uint64 {
 
 // Role holds the weight and the quota of a role.
 type Role struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	Role              string                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
-	Weight            uint32                 `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"` // in thousandths; 0: not set
-	Guarantee         []*Quantity            `protobuf:"bytes,3,rep,name=guarantee,proto3" json:"guarantee,omitempty"`
-	Limit             []*Quantity            `protobuf:"bytes,4,rep,name=limit,proto3" json:"limit,omitempty"`
-	Quota             bool                   `protobuf:"varint,5,opt,name=quota,proto3" json:"quota,omitempty"`                                                      // the role has a quota: guarantee and limit apply
-	ReclaimAfterNanos int64                  `protobuf:"varint,220,opt,name=reclaim_after_nanos,json=reclaimAfterNanos,proto3" json:"reclaim_after_nanos,omitempty"` // above 0 if a master of 0.3.0 lends the guarantee; see package master/upgrade
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Role          string                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
+	Weight        uint32                 `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"` // in thousandths; 0: not set
+	Guarantee     []*Quantity            `protobuf:"bytes,3,rep,name=guarantee,proto3" json:"guarantee,omitempty"`
+	Limit         []*Quantity            `protobuf:"bytes,4,rep,name=limit,proto3" json:"limit,omitempty"`
+	Quota         bool                   `protobuf:"varint,5,opt,name=quota,proto3" json:"quota,omitempty"` // the role has a quota: guarantee and limit apply
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Role) Reset() {
@@ -630,13 +629,6 @@ func (x *Role) GetQuota() bool {
 		return x.Quota
 	}
 	return false
-}
-
-func (x *Role) GetReclaimAfterNanos() int64 {
-	if x != nil {
-		return x.ReclaimAfterNanos
-	}
-	return 0
 }
 
 // Quantity is an amount of one resource, in thousandths.
@@ -936,14 +928,13 @@ const file_wire_registry_registry_proto_rawDesc = "" +
 	"\aREMOVED\x10\x03\"/\n" +
 	"\x05Ended\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xe7\x01\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xbe\x01\n" +
 	"\x04Role\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\rR\x06weight\x129\n" +
 	"\tguarantee\x18\x03 \x03(\v2\x1b.mezzo.registry.v1.QuantityR\tguarantee\x121\n" +
 	"\x05limit\x18\x04 \x03(\v2\x1b.mezzo.registry.v1.QuantityR\x05limit\x12\x14\n" +
-	"\x05quota\x18\x05 \x01(\bR\x05quota\x12/\n" +
-	"\x13reclaim_after_nanos\x18\xdc\x01 \x01(\x03R\x11reclaimAfterNanos\"4\n" +
+	"\x05quota\x18\x05 \x01(\bR\x05quotaJ\x06\b\xdc\x01\x10\xdd\x01\"4\n" +
 	"\bQuantity\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05milli\x18\x02 \x01(\x03R\x05milli\"r\n" +

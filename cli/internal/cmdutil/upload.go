@@ -35,11 +35,8 @@ func ConfirmCredentials(ctx context.Context, d Deps, a *bundle.Archive, allowed 
 
 // PackDirectory packs the current directory for spec.Task.Directory. It asks about stores of credentials, unless allowed is set.
 //
-// Errors: errs.Unsupported; those of bundle.PackProject and of Confirm.
+// Errors: those of bundle.PackProject and of Confirm.
 func (o *Operator) PackDirectory(ctx context.Context, d Deps, allowed bool) (*bundle.Archive, error) {
-	if err := o.Client.RequireRelease(ctx, "has no jobs with --upload"); err != nil {
-		return nil, err
-	}
 	a, err := bundle.PackProject(".", bundle.ProjectOptions{Reserved: uploads.IsOutputName, IsKey: o.Client.KeyTest(ctx)})
 	if err != nil {
 		return nil, fmt.Errorf("--upload: %w", err)

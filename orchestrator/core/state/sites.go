@@ -12,8 +12,6 @@ import (
 type SiteFacts struct {
 	Answers []Answer // the results of Store.Visits; a replica that has not answered has none
 	Silent  []string // the host names of those visits for which no replica has answered, sorted
-	// IsMixed is set if a machine runs release 0.3.0, which can't change the host names of a running task.
-	IsMixed bool
 }
 
 // Visit is a request for "/" that the shell has an agent send to a replica.
@@ -108,7 +106,7 @@ func (s *Service) mayReroute(next *spec.Service) bool {
 	}
 	required := s.answered(next).Routes()
 	fails := func(a Answer) bool { return a.IsPreview && !a.IsGood && slices.Contains(required, a.Route) }
-	return !s.Store.Sites.IsMixed && !slices.ContainsFunc(s.Store.Sites.Answers, fails)
+	return !slices.ContainsFunc(s.Store.Sites.Answers, fails)
 }
 
 // AnswersToAwait returns the label labels.AwaitAnswers for a new task. Once a version has proven itself, a task that replaces a

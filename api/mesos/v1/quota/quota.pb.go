@@ -160,7 +160,6 @@ type QuotaConfig struct {
 	// Amounts that new allocations never exceed, by resource name. Unlisted resources are
 	// unlimited.
 	Limits        map[string]*v1.Value_Scalar `protobuf:"bytes,3,rep,name=limits" json:"limits,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Lending       *QuotaConfig_Lending        `protobuf:"bytes,220,opt,name=lending" json:"lending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -212,13 +211,6 @@ func (x *QuotaConfig) GetGuarantees() map[string]*v1.Value_Scalar {
 func (x *QuotaConfig) GetLimits() map[string]*v1.Value_Scalar {
 	if x != nil {
 		return x.Limits
-	}
-	return nil
-}
-
-func (x *QuotaConfig) GetLending() *QuotaConfig_Lending {
-	if x != nil {
-		return x.Lending
 	}
 	return nil
 }
@@ -278,43 +270,6 @@ func (x *QuotaStatus) GetConfigs() []*QuotaConfig {
 	return nil
 }
 
-// Lending was an extension of mezzo 0.3.0. The master refuses a configuration that has it.
-type QuotaConfig_Lending struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *QuotaConfig_Lending) Reset() {
-	*x = QuotaConfig_Lending{}
-	mi := &file_mesos_v1_quota_quota_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *QuotaConfig_Lending) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*QuotaConfig_Lending) ProtoMessage() {}
-
-func (x *QuotaConfig_Lending) ProtoReflect() protoreflect.Message {
-	mi := &file_mesos_v1_quota_quota_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use QuotaConfig_Lending.ProtoReflect.Descriptor instead.
-func (*QuotaConfig_Lending) Descriptor() ([]byte, []int) {
-	return file_mesos_v1_quota_quota_proto_rawDescGZIP(), []int{2, 2}
-}
-
 var File_mesos_v1_quota_quota_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_quota_quota_proto_rawDesc = "" +
@@ -327,21 +282,19 @@ const file_mesos_v1_quota_quota_proto_rawDesc = "" +
 	"\fQuotaRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x120\n" +
-	"\tguarantee\x18\x03 \x03(\v2\x12.mesos.v1.ResourceR\tguarantee\"\xa4\x03\n" +
+	"\tguarantee\x18\x03 \x03(\v2\x12.mesos.v1.ResourceR\tguarantee\"\xe1\x02\n" +
 	"\vQuotaConfig\x12\x12\n" +
 	"\x04role\x18\x01 \x02(\tR\x04role\x12K\n" +
 	"\n" +
 	"guarantees\x18\x02 \x03(\v2+.mesos.v1.quota.QuotaConfig.GuaranteesEntryR\n" +
 	"guarantees\x12?\n" +
-	"\x06limits\x18\x03 \x03(\v2'.mesos.v1.quota.QuotaConfig.LimitsEntryR\x06limits\x12>\n" +
-	"\alending\x18\xdc\x01 \x01(\v2#.mesos.v1.quota.QuotaConfig.LendingR\alending\x1aU\n" +
+	"\x06limits\x18\x03 \x03(\v2'.mesos.v1.quota.QuotaConfig.LimitsEntryR\x06limits\x1aU\n" +
 	"\x0fGuaranteesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
 	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01\x1aQ\n" +
 	"\vLimitsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
-	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01\x1a\t\n" +
-	"\aLending\"y\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.mesos.v1.Value.ScalarR\x05value:\x028\x01J\x06\b\xdc\x01\x10\xdd\x01\"y\n" +
 	"\vQuotaStatus\x123\n" +
 	"\x05infos\x18\x01 \x03(\v2\x19.mesos.v1.quota.QuotaInfoB\x02\x18\x01R\x05infos\x125\n" +
 	"\aconfigs\x18\x02 \x03(\v2\x1b.mesos.v1.quota.QuotaConfigR\aconfigsB\x1aZ\x18mezzo/api/mesos/v1/quota"
@@ -358,33 +311,31 @@ func file_mesos_v1_quota_quota_proto_rawDescGZIP() []byte {
 	return file_mesos_v1_quota_quota_proto_rawDescData
 }
 
-var file_mesos_v1_quota_quota_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_mesos_v1_quota_quota_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_mesos_v1_quota_quota_proto_goTypes = []any{
-	(*QuotaInfo)(nil),           // 0: mesos.v1.quota.QuotaInfo
-	(*QuotaRequest)(nil),        // 1: mesos.v1.quota.QuotaRequest
-	(*QuotaConfig)(nil),         // 2: mesos.v1.quota.QuotaConfig
-	(*QuotaStatus)(nil),         // 3: mesos.v1.quota.QuotaStatus
-	nil,                         // 4: mesos.v1.quota.QuotaConfig.GuaranteesEntry
-	nil,                         // 5: mesos.v1.quota.QuotaConfig.LimitsEntry
-	(*QuotaConfig_Lending)(nil), // 6: mesos.v1.quota.QuotaConfig.Lending
-	(*v1.Resource)(nil),         // 7: mesos.v1.Resource
-	(*v1.Value_Scalar)(nil),     // 8: mesos.v1.Value.Scalar
+	(*QuotaInfo)(nil),       // 0: mesos.v1.quota.QuotaInfo
+	(*QuotaRequest)(nil),    // 1: mesos.v1.quota.QuotaRequest
+	(*QuotaConfig)(nil),     // 2: mesos.v1.quota.QuotaConfig
+	(*QuotaStatus)(nil),     // 3: mesos.v1.quota.QuotaStatus
+	nil,                     // 4: mesos.v1.quota.QuotaConfig.GuaranteesEntry
+	nil,                     // 5: mesos.v1.quota.QuotaConfig.LimitsEntry
+	(*v1.Resource)(nil),     // 6: mesos.v1.Resource
+	(*v1.Value_Scalar)(nil), // 7: mesos.v1.Value.Scalar
 }
 var file_mesos_v1_quota_quota_proto_depIdxs = []int32{
-	7, // 0: mesos.v1.quota.QuotaInfo.guarantee:type_name -> mesos.v1.Resource
-	7, // 1: mesos.v1.quota.QuotaRequest.guarantee:type_name -> mesos.v1.Resource
+	6, // 0: mesos.v1.quota.QuotaInfo.guarantee:type_name -> mesos.v1.Resource
+	6, // 1: mesos.v1.quota.QuotaRequest.guarantee:type_name -> mesos.v1.Resource
 	4, // 2: mesos.v1.quota.QuotaConfig.guarantees:type_name -> mesos.v1.quota.QuotaConfig.GuaranteesEntry
 	5, // 3: mesos.v1.quota.QuotaConfig.limits:type_name -> mesos.v1.quota.QuotaConfig.LimitsEntry
-	6, // 4: mesos.v1.quota.QuotaConfig.lending:type_name -> mesos.v1.quota.QuotaConfig.Lending
-	0, // 5: mesos.v1.quota.QuotaStatus.infos:type_name -> mesos.v1.quota.QuotaInfo
-	2, // 6: mesos.v1.quota.QuotaStatus.configs:type_name -> mesos.v1.quota.QuotaConfig
-	8, // 7: mesos.v1.quota.QuotaConfig.GuaranteesEntry.value:type_name -> mesos.v1.Value.Scalar
-	8, // 8: mesos.v1.quota.QuotaConfig.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	0, // 4: mesos.v1.quota.QuotaStatus.infos:type_name -> mesos.v1.quota.QuotaInfo
+	2, // 5: mesos.v1.quota.QuotaStatus.configs:type_name -> mesos.v1.quota.QuotaConfig
+	7, // 6: mesos.v1.quota.QuotaConfig.GuaranteesEntry.value:type_name -> mesos.v1.Value.Scalar
+	7, // 7: mesos.v1.quota.QuotaConfig.LimitsEntry.value:type_name -> mesos.v1.Value.Scalar
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_quota_quota_proto_init() }
@@ -398,7 +349,7 @@ func file_mesos_v1_quota_quota_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mesos_v1_quota_quota_proto_rawDesc), len(file_mesos_v1_quota_quota_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
