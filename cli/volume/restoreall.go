@@ -43,9 +43,11 @@ func scanAll(ctx context.Context, op *cmdutil.Operator, host string) (*services.
 	return catalogue, nil
 }
 
-// restorable reports whether the name has snapshots that can be restored, and no volume.
+// restorable reports whether the name has snapshots that can be restored, and no volume. Default snapshots of a deleted volume
+// don't count.
 func restorable(v services.VolumeSnapshots) bool {
-	return v.Removed && slices.ContainsFunc(v.Snapshots, func(s services.Snapshot) bool { return s.State != services.Deleting })
+	lasts := func(s services.Snapshot) bool { return s.State != services.Deleting && s.Expires.IsZero() }
+	return v.Removed && slices.ContainsFunc(v.Snapshots, lasts)
 }
 
 // restoreAll restores each volume that has snapshots and does not exist, one group after the other. A failure stops no other group.

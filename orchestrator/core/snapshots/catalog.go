@@ -34,6 +34,7 @@ type catalog struct {
 	Since   time.Time            `json:"since,omitzero"`   // since when the volume has both data and a schedule, or zero
 	First   time.Time            `json:"first,omitzero"`   // no default snapshot is due earlier; set together with Since
 	Checked time.Time            `json:"checked,omitzero"` // when routine verifications were last planned
+	Audited time.Time            `json:"audited,omitzero"` // when they last included the newest default snapshot
 	Soon    bool                 `json:"soon,omitempty"`   // the next snapshot is due now, ahead of the schedule
 	Scan    bool                 `json:"scan,omitempty"`   // the masters were restored, so scan when the pause ends
 	Trouble trouble              `json:"trouble,omitzero"` // the recent failures to take a snapshot

@@ -51,6 +51,8 @@ type Facts struct {
 	Together [][]string
 	// ClockUnsettled is set for a day after a large step of the clock, during which retention waits.
 	ClockUnsettled bool
+	// MemoryBytes is how much of the masters' memory the team may use, or 0 if there is no limit.
+	MemoryBytes int64
 }
 
 // Volume is a named volume of the team.

@@ -257,7 +257,8 @@ type clusterView struct {
 	held    map[string]bool   // the names of the volumes that are held; see Hold
 	ruled   map[*rule]bool    // the rules that match a volume
 
-	clockUnsettled bool // see Facts
+	clockUnsettled bool  // see Facts
+	memoryBytes    int64 // see Facts
 }
 
 // volume is a Volume together with the policy that applies to it.
@@ -286,7 +287,7 @@ func (c *Controller) view() *clusterView {
 	s := &clusterView{
 		volumes: make(map[string]*volume, len(facts.Volumes)), agents: facts.Agents, byStore: make(map[string]*Agent, len(facts.Agents)),
 		byDisk: make(map[string]*Agent, len(facts.Agents)), held: map[string]bool{}, ruled: map[*rule]bool{},
-		clockUnsettled: facts.ClockUnsettled,
+		clockUnsettled: facts.ClockUnsettled, memoryBytes: facts.MemoryBytes,
 	}
 	for i := range s.agents {
 		a := &s.agents[i]

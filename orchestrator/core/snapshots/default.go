@@ -23,8 +23,11 @@ const (
 	// maxDefaultTakes limits the running default snapshots of one team. An agent runs only one of them. They
 	// don't count against maxSteps, so they take no turn from a step that somebody is waiting for.
 	maxDefaultTakes = 8
-	// scarceKeep replaces the default retention while the team is near its limit of snapshots.
+	// scarceKeep replaces the default retention while the team is near a limit; see scarce.
 	scarceKeep = "2"
+
+	// checkDefault replaces checkNewest for default snapshots, because a verification reads the whole volume.
+	checkDefault = 7 * 24 * time.Hour
 
 	toldPrefix = Prefix + "told/"
 )
@@ -55,6 +58,15 @@ func (c *Controller) lastResort() (*spec.SnapshotPolicy, api.PolicySource) {
 
 // byDefault reports whether the volume gets default snapshots. All volumes of its group then do. v may be nil.
 func (v *volume) byDefault() bool { return v != nil && v.source == api.FromDefault }
+
+// scarce reports whether the team's catalogs have grown so much that default snapshots must leave the rest to others. Otherwise
+// they could keep a user from taking a snapshot, or from deploying, for which the team needs memory on the masters.
+func (c *Controller) scarce() bool {
+	const entryBytes, parts = 2000, 8 // An entry and its record take at most so much, and all entries get one part of the memory.
+	memory := c.view().memoryBytes
+	lacksMemory := memory > 0 && int64(c.entries)*entryBytes >= memory/parts
+	return lacksMemory || c.entries >= maxTeamSnapshots/2 || len(c.catalogs) >= maxCatalogs*9/10
+}
 
 // isDefault reports whether a step takes a default snapshot.
 func (st *step) isDefault() bool { return st.Step.Take != nil && st.Step.Take.Default }

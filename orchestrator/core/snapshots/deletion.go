@@ -71,14 +71,15 @@ func (s *syncPass) endDeleted(cat *catalog) {
 	if len(cat.Deletions) == 0 || s.held[cat.name] {
 		return
 	}
-	// A project that resets its data very often must not fill the catalog. The oldest snapshots then go early.
+	// A project that resets its data very often must not fill the catalogs. The oldest snapshots then go early.
 	surplus := len(cat.all(wanted)) - (MaxSnapshots - 2*maxManual)
 	for _, e := range slices.Backward(cat.entries) {
 		d := cat.ending(e)
 		if d == nil || !wanted(e) {
 			continue
 		}
-		if d.Purged || surplus > 0 || !s.waitUntil(d.Expires) && !s.clockUnsettled {
+		early := d.Purged || surplus > 0 || s.controller.scarce()
+		if early || !s.waitUntil(d.Expires) && !s.clockUnsettled {
 			cat.markDeleting(e)
 			surplus--
 		}

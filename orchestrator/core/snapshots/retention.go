@@ -62,7 +62,7 @@ type retention struct {
 // The default policy leaves the snapshots of earlier policies alone, because nobody has agreed to their deletion.
 func (cat *catalog) retain(v *volume) {
 	p := *v.policy
-	if v.byDefault() && cat.controller.entries >= maxTeamSnapshots/2 { // Keep the rest for the snapshots that users have asked for.
+	if v.byDefault() && cat.controller.scarce() {
 		p.Keep = scarceKeep
 	}
 	applied := retention{p.Keep, p.Every, v.byDefault()}

@@ -35,6 +35,7 @@ import (
 //	answer [ID…] [point=LENGTH] | progress           what the agent of the oldest step reports
 //	pass D | quietly D | clock D | failover [+paused] [+blank] | commits LIMIT | verbose
 //	upgraded | idle [+not] | lasting                 default snapshots begin; no volume changes; Controller.Lasting
+//	memory BYTES                                     the team's limit on the masters
 //	delete, purge VOLUME GENERATION                  a user's deletion, which can be undone for two hours
 //	bucket [NAME] | hold VOLUME… | release | soon VOLUME | retry PROJECT | unreadable VOLUME ID | suspend | forget
 //	state, list, requests, policies [VOLUME…] | newest VOLUME | find VOLUME ID | records | running | wake
@@ -139,6 +140,9 @@ func (w *world) changeWorld(l line) {
 	case "upgraded":
 		w.upgraded = true
 		w.c.EnableDefault()
+	case "memory":
+		w.memory = int64(number(l.first))
+		w.c.Changed()
 	case "idle":
 		w.idle = !l.has("not")
 	case "lasting":

@@ -69,10 +69,15 @@ func (s *syncPass) planChecks(cat *catalog) {
 	}
 	cat.Checked = s.now
 	s.waitUntil(s.now.Add(checkNewest))
-	good := cat.all(func(e *entry) bool { return e.State == api.Good && cat.reachable(e) })
+	good := cat.all(func(e *entry) bool { return e.State == api.Good && cat.reachable(e) && cat.ending(e) == nil })
 	for i, e := range good {
 		age := s.now.Sub(cmp.Or(e.Verified, e.Taken))
 		dueAsNewest := i == 0 && (e.Verified.IsZero() || age >= checkNewest/2)
+		if dueAsNewest && e.Default {
+			if dueAsNewest = s.now.Sub(cat.Audited).Abs() >= checkDefault; dueAsNewest {
+				cat.Audited = s.now
+			}
+		}
 		if dueAsNewest || age >= checkOthers {
 			e.Check = true
 			cat.saveEntry(e)

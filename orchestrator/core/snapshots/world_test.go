@@ -32,8 +32,9 @@ type world struct {
 	services []string // "PROJECT/SERVICE"
 	hooks    int
 	bucket   string
-	upgraded bool // default snapshots are enabled
-	idle     bool // no volume changes
+	memory   int64 // Facts.MemoryBytes
+	upgraded bool  // default snapshots are enabled
+	idle     bool  // no volume changes
 
 	lastRestore time.Time // when the last pause ended
 
@@ -110,7 +111,7 @@ func (w *world) Save(key string, value any)    { w.unsaved[key] = value }
 func (w *world) Full() bool                    { return w.commitLimit > 0 && len(w.unsaved) >= w.commitLimit }
 
 func (w *world) Facts() Facts {
-	f := Facts{Together: w.together}
+	f := Facts{Together: w.together, MemoryBytes: w.memory}
 	for _, id := range sorted.Keys(w.agents) {
 		f.Agents = append(f.Agents, w.agents[id])
 	}

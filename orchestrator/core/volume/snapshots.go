@@ -136,7 +136,7 @@ func (c snapshotCluster) Facts() snapshots.Facts { return SnapshotFacts(c.store)
 
 // SnapshotFacts describes the named volumes and the agents for package snapshots.
 func SnapshotFacts(store *state.Store) (f snapshots.Facts) {
-	f.ClockUnsettled = !store.Clock.Settled(store.Now)
+	f.ClockUnsettled, f.MemoryBytes = !store.Clock.Settled(store.Now), store.Config.MemoryBytes
 	for _, n := range store.Cluster.Sorted() {
 		if n.Registered() {
 			f.Agents = append(f.Agents, snapshots.Agent{
