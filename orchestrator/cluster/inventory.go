@@ -54,7 +54,7 @@ type inventories struct {
 	asked   time.Time                  // when the request for list began
 	took    time.Duration              // of that request
 	agents  map[string]*agentInventory // by ID; only those whose disk is known
-	holders map[string]map[string]bool // by team: the IDs of the agents with its copies; no set is empty
+	holders map[string]map[string]bool // by team: the IDs of the agents with its copies or its excess; no set is empty
 	unread  map[string]bool            // the IDs of the agents whose copies have not been read since they registered
 	version int                        // grows with each change of an agent's copies
 }
@@ -64,7 +64,8 @@ type agentInventory struct {
 	at     volumes.Endpoint
 	listed uint64                    // the revision that the master has
 	have   uint64                    // the revision of copies
-	copies map[string][]volumes.Copy // by team; the lists are never changed
+	copies map[string][]volumes.Copy // by team, also for each team of excess; the lists are never changed
+	excess map[string]volumes.Excess // by team
 	read   time.Time                 // when the fetch of copies began; zero if they are not from a fetch
 
 	done     chan struct{} // nil unless a fetch waits or runs; closed at its end
@@ -142,12 +143,18 @@ func (s *inventories) store(a *agentInventory, all volumes.Inventory) {
 		}
 	}
 	a.have, a.copies, a.read = all.Revision, map[string][]volumes.Copy{}, time.Time{}
+	a.excess = all.Excess
+	for team := range all.Excess {
+		a.copies[team] = nil
+	}
 	for _, c := range all.Copies {
 		a.copies[c.Team] = append(a.copies[c.Team], c)
-		if s.holders[c.Team] == nil {
-			s.holders[c.Team] = map[string]bool{}
+	}
+	for team := range a.copies {
+		if s.holders[team] == nil {
+			s.holders[team] = map[string]bool{}
 		}
-		s.holders[c.Team][a.place.Agent] = true
+		s.holders[team][a.place.Agent] = true
 	}
 	delete(s.unread, a.place.Agent)
 	s.version++
@@ -186,7 +193,7 @@ func (s *inventories) renew(a *agentInventory) {
 
 // checkInventory returns an errs.Corrupt unless an answer is well-formed, and is from the expected disk.
 func checkInventory(all volumes.Inventory, from volumes.Place) error {
-	if all.Disk != from.Disk || len(all.Copies) > maxInventoryCopies {
+	if all.Disk != from.Disk || max(len(all.Copies), len(all.Excess)) > maxInventoryCopies {
 		return fmt.Errorf("the answer is from disk %.64q, not %s, or has too many copies: %w", all.Disk, from.Disk, errs.Corrupt)
 	}
 	for i, c := range all.Copies {
@@ -230,7 +237,14 @@ func (s *inventories) isRecent() bool {
 func (s *inventories) teams() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Sorted(maps.Keys(s.holders))
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.holders)), func(team string) bool {
+		for id := range s.holders[team] {
+			if len(s.agents[id].copies[team]) > 0 {
+				return false
+			}
+		}
+		return true
+	})
 }
 
 // copiesOf returns the copies of a team that has no records, sorted by name.
@@ -268,8 +282,8 @@ func (s *inventories) news(team string, seen *SeenInventories) (news []event.Inv
 	next := SeenInventories{s.version, map[string]event.Inventory{}, maps.Clone(s.unread)}
 	for id := range s.holders[team] {
 		a, before := s.agents[id], seen.parts[id]
-		next.parts[id] = event.Inventory{Agent: a.place, Copies: a.copies[team]}
-		if before.Agent != a.place || !slices.Equal(before.Copies, a.copies[team]) {
+		next.parts[id] = event.Inventory{Agent: a.place, Copies: a.copies[team], Excess: a.excess[team]}
+		if before.Agent != a.place || before.Excess != a.excess[team] || !slices.Equal(before.Copies, a.copies[team]) {
 			news = append(news, next.parts[id])
 		}
 	}

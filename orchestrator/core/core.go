@@ -144,6 +144,7 @@ func (c *Core) Handle(now time.Time, ev event.Event) {
 		c.volumes.Snapshots.EnableDefault()
 	case event.Inventory:
 		c.volumes.SetInventory(ev.Agent, ev.Copies)
+		c.volumes.Snapshots.SetExcess(ev.Agent.Agent, ev.Excess)
 	case event.Unread:
 		c.volumes.SetUnread(ev.Agents)
 	case event.Listed:

@@ -107,6 +107,7 @@ type OperationResult struct {
 type Inventory struct {
 	Agent  volumes.Place
 	Copies []volumes.Copy
+	Excess volumes.Excess // of the team's snapshots on the agent
 }
 
 // Unread contains the IDs of all registered agents whose inventories have not been read since they registered. Send it when

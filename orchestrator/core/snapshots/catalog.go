@@ -99,8 +99,10 @@ type repository struct {
 	Trouble trouble `json:"trouble,omitzero"` // the recent failures of List, Verify, Prune and Erase steps
 	Moving  trouble `json:"moving,omitzero"`  // the recent failures to copy its snapshots off a drained agent
 
-	doubted bool      // a Prune found damage, and no List has confirmed yet that it still deleted its snapshots
-	seen    time.Time // when a Take or List last succeeded, or else when this leader first considered the repository
+	leftovers int       // how many default Takes have failed since the last Prune, and may have left their uploads
+	sweep     bool      // a Prune must delete those uploads
+	doubted   bool      // a Prune found damage, and no List has confirmed yet that it still deleted its snapshots
+	seen      time.Time // when a Take or List last succeeded, or else when this leader first considered the repository
 }
 
 // expected reports whether the repository may have snapshots that the catalog lacks, so that no failure makes the catalog forget it.

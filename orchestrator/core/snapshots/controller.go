@@ -53,11 +53,12 @@ type Controller struct {
 	fallback *spec.SnapshotPolicy // the team's default policy, or nil; if it is off, the team gets no default snapshots
 	// rules contains the policies that come from project files.
 	rules    ruleSet
-	catalogs map[string]*catalog // by the volume's own name
-	entries  int                 // the total number of entries in all catalogs
-	steps    map[string]*step    // the running steps, by ID
-	holds    map[string][]string // the names of the held volumes, by owner; see Hold
-	search   *search             // nil unless some catalogs take part in the search after a restore
+	catalogs map[string]*catalog  // by the volume's own name
+	entries  int                  // the total number of entries in all catalogs
+	steps    map[string]*step     // the running steps, by ID
+	holds    map[string][]string  // the names of the held volumes, by owner; see Hold
+	crowded  map[string]*crowding // the agents that want snapshots deleted, by ID; see SetExcess
+	search   *search              // nil unless some catalogs take part in the search after a restore
 
 	seen    *clusterView // caches the result of view; nil if it must be rebuilt
 	changed bool         // the cluster has changed since the last sync pass

@@ -125,6 +125,9 @@ func (c *Controller) Record(id string, report volumes.Report) {
 		default:
 			r.Listed = false // The snapshot may have been written despite the failure.
 			cat.failTake(st.Step.Take, report.Failure, report.Error)
+			if st.isDefault() {
+				cat.tidyAfter(r, report.Failure)
+			}
 		}
 		for _, q := range cat.open(api.TakeSnapshot) {
 			if st.Step.Take != nil && q.Point == st.Step.Take.Point {
@@ -210,6 +213,9 @@ func (cat *catalog) failTake(take *volumes.Take, failure volumes.Failure, text s
 func (cat *catalog) endUpkeep(r *repository, step volumes.Step, report volumes.Report) {
 	missing := report.Failure == volumes.Missing
 	r.Sought = r.Sought && step.List == nil
+	if step.Prune != nil {
+		r.leftovers, r.sweep = 0, false
+	}
 	switch {
 	case step.Verify != nil && (missing || report.Failure == volumes.Damaged):
 		cat.endVerify(r, step.Verify.Snapshot, report.Error)

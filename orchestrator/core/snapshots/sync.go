@@ -113,6 +113,7 @@ func (s *syncPass) run() {
 		}
 		s.review(c.catalogs[name])
 	}
+	s.shed()
 	for _, id := range sorted.Keys(c.steps) {
 		s.count(c.steps[id])
 		if !c.resumed {

@@ -196,7 +196,7 @@ func (s *syncPass) deleteStep(cat *catalog, r *repository) (step volumes.Step) {
 	switch known := r.Listed && !r.Partial; {
 	case known && (unused || ruined):
 		step.Erase = &volumes.Erase{Repository: cat.address(r)}
-	case len(ids) > 0:
+	case len(ids) > 0 || r.sweep:
 		step.Prune = &volumes.Prune{In: cat.address(r), Delete: ids}
 	}
 	return step
