@@ -13,6 +13,7 @@ import (
 // observe passes to the core what is new in the observer's knowledge.
 func (t *tenant) observe() {
 	t.observeBucket()
+	t.observeRelease()
 	defer t.observeInventories() // after the agents that have them
 	latest := t.set.deps.Observer.Latest()
 	if latest == nil {

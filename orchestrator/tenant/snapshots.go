@@ -12,6 +12,7 @@ import (
 	"mezzo/api/errs"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/orchestrator/core/event"
 	"mezzo/orchestrator/powers"
 	"mezzo/orchestrator/taskinfo"
 )
@@ -189,5 +190,12 @@ func (t *tenant) recordPolicies(c access.Caller, plan api.Plan) {
 		} else {
 			t.record(c, plan.Project, "", 0, "snapshots of "+d.Field+" set to "+d.New)
 		}
+	}
+}
+
+// observeRelease tells the core once that the whole cluster runs this release, so that default snapshots begin.
+func (t *tenant) observeRelease() {
+	if !t.core.Snapshots(time.Now()).DefaultEnabled() && t.set.deps.Master.IsCurrent() {
+		t.handle(event.Upgraded{})
 	}
 }

@@ -239,3 +239,16 @@ func TestSnapshotCommandsAwaitAgents(t *testing.T) {
 		t.Errorf("a scan that has missed an agent has the warnings %q", got)
 	}
 }
+
+// TestDefaultSnapshotsAwaitTheUpgrade checks that default snapshots begin only when the whole cluster runs this release.
+func TestDefaultSnapshotsAwaitTheUpgrade(t *testing.T) {
+	one := newShop(t)
+	one.core, _ = core.New(state.Config{}, nil)
+	for _, master := range []Master{mixedMaster{}, idleMaster{}} {
+		useMaster(one.set, master)
+		one.observe()
+		if got := one.core.Snapshots(time.Now()).DefaultEnabled(); got != master.IsCurrent() {
+			t.Errorf("with %T, default snapshots are enabled: %t", master, got)
+		}
+	}
+}

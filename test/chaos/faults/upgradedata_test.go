@@ -98,6 +98,11 @@ func startKinds(u *upgrade) *kinds {
 		k.retry(*older, "volumes", "snapshot", name, "--team="+kindsTeam)
 		k.snapshots[name] = k.snapshotsOf(*older, name)[0].ID
 	}
+	for _, name := range sorted.Keys(all) { // The upgrade must respect that, or goBack would get default snapshots.
+		if name != k.moving {
+			k.retry(*older, "volumes", "protect", "--off", name, "--team="+kindsTeam)
+		}
+	}
 	for name, h := range k.holders {
 		k.snapshotRows[name] = h.rows
 	}
