@@ -520,7 +520,7 @@ func (w *world) kill(p *process, by string, reason v1.TaskStatus_Reason) {
 	if !p.killed {
 		w.logf("%s %s", by, p.name())
 		p.killed = true
-		w.after(time.Second, func() { w.end(p, v1.TaskState_TASK_KILLED, reason, "killed") })
+		w.after(p.stopTime(), func() { w.end(p, v1.TaskState_TASK_KILLED, reason, "killed") })
 	}
 }
 

@@ -61,7 +61,7 @@ func (c *controller) Advance() {
 		j.RestartDeadline()
 	case waitsAfterPreemption(j, last):
 		j.RestartDeadline()
-	case j.DueOrRequeue(j.Rollout.Deadline()):
+	case j.MissesDeadline(j.Rollout.Deadline()):
 		endRun(j, last, api.GaveUp, fmt.Sprintf("no task has run for %s; %s", j.Rollout.Policy.Deadline, c.reporter.Explain(j)))
 	}
 }

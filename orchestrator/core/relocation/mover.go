@@ -320,11 +320,13 @@ func urgencyOf(v *state.Volume) transfer.Urgency {
 	return urgency
 }
 
-// JobDeadline implements transfer.World. It returns until when a drain of the source agent lets jobs run, or
-// the zero time.
-func (m *Mover) JobDeadline(t *transfer.Transfer) (at time.Time) {
+// AllowedUntil implements transfer.World.
+func (m *Mover) AllowedUntil(t *transfer.Transfer) (at time.Time) {
 	if n := m.store.Cluster.Nodes[t.From.Agent]; n != nil {
 		at = n.JobDeadline
+	}
+	for _, task := range m.groupOf(t.Names()...).tasks {
+		at = state.Latest(at, task.GraceEnd())
 	}
 	return at
 }

@@ -118,9 +118,9 @@ func (g *group) awaitTurn(tasks []*state.Task, excused func(*state.Slot) bool) s
 }
 
 // isUnderWay reports whether a transfer currently keeps a replica stopped, for example for the last pass of a
-// move.
+// move, or the replica's task is stopping within its grace period.
 func (m *Mover) isUnderWay(sl *state.Slot) bool {
-	return slices.ContainsFunc(volume.DataOf(sl), func(v *state.Volume) bool {
+	return sl.InGrace() || slices.ContainsFunc(volume.DataOf(sl), func(v *state.Volume) bool {
 		t := m.volumes.Transfers.Open(v.Name)
 		return t != nil && t.Halts()
 	})

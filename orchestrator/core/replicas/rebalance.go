@@ -10,14 +10,14 @@ import (
 	"mezzo/orchestrator/core/state"
 )
 
-// rebalanceTime is how long a rebalance may wait for room, for each replica that must stop first.
+// rebalanceTime is how long a rebalance may wait for room, for each replica that must stop first. Its grace period is added.
 const rebalanceTime = time.Minute
 
 // Rebalance allows tasks, as found by Placer.Unbalanced, to move to the agents in receivers for a limited time.
 func Rebalance(s *state.Service, tasks []*state.Task, receivers map[string]bool) {
 	wait := rebalanceTime
 	if slices.ContainsFunc(tasks, stopsBeforeMove) {
-		wait *= time.Duration(len(tasks))
+		wait = (wait + s.Current.Spec.Task.StopGrace.D()) * time.Duration(len(tasks))
 	}
 	for _, t := range tasks {
 		t.Rebalance = s.Store.Now.Add(wait)

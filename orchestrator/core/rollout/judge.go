@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -41,7 +42,8 @@ func Judge(s *state.Service, reporter *status.Reporter) {
 		markStable(s)
 		Fail(s, reporter.Explain(s))
 	default:
-		failUpdate(s, fmt.Sprintf("no progress for %s; %s", r.Policy.Deadline, reporter.Explain(s)))
+		why := cmp.Or(reporter.Explain(s), fmt.Sprintf("%d of %s are updated", n.Proven, state.ReplicasText(n.Slots)))
+		failUpdate(s, fmt.Sprintf("no progress for %s; %s", r.Policy.Deadline, why))
 	}
 }
 
@@ -80,12 +82,12 @@ func hopeless(s *state.Service) bool {
 	return n.GaveUp > 0 || slices.ContainsFunc(s.Slots, keepsFailing) || status.Defective(s) != nil
 }
 
-// overdue reports whether the rollout has made no progress in time. Neither its delay nor a start period counts, nor the time in
-// which the shim of a task does not answer.
+// overdue reports whether the rollout has made no progress in time. Its delay, start periods and grace periods don't count,
+// nor does the time in which the shim of a task does not answer.
 func overdue(s *state.Service) bool {
 	r := &s.Rollout
 	deadline := state.Latest(r.NextTurn, r.Progress).Add(r.Policy.Deadline.D())
-	return s.WhyCannotLaunch() == "" && s.DueOrRequeue(deadline) && s.DueOrRequeue(endOfStartPeriod(s)) && !s.WaitsForShim()
+	return s.WhyCannotLaunch() == "" && s.MissesDeadline(deadline) && s.DueOrRequeue(endOfStartPeriod(s)) && !s.WaitsForShim()
 }
 
 // endOfStartPeriod returns when the last start period of the new tasks ends, or the zero time.

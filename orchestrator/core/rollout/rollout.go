@@ -146,7 +146,7 @@ func AwaitDependencies(s *state.Service) {
 		failWait(s, fmt.Sprintf("it depends on %s, which %s", d.Service, on.Failure()))
 	case on.Working || s.WhyCannotLaunch() != "": // The other service has its own deadline.
 		s.RestartDeadline()
-	case s.DueOrRequeue(r.Deadline()):
+	case s.MissesDeadline(r.Deadline()):
 		failWait(s, fmt.Sprintf("it depends on %s, which was not %s within %s", d.Service, d.Until, r.Policy.Deadline))
 	}
 }

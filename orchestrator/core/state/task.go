@@ -133,6 +133,9 @@ type Task struct {
 	DrainAnnounced bool `json:"-"` // a drain will kill the task; cleared if the drain is cancelled
 	EndAnnounced   bool `json:"-"` // the task has ended, but the update that says how is still to come
 
+	// StopBegan is when this leader first saw that the task is being stopped, or zero. See grace.go.
+	StopBegan time.Time `json:"-"`
+
 	// Times contains the times from the latest status update, converted to the leader's clock; see NoteTimes. Only
 	// the tasks of jobs report times.
 	Times labels.Times `json:"-"`

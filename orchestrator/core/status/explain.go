@@ -100,7 +100,7 @@ func explainSlots(s *state.Service, placer *placement.Placer) Message {
 		}
 		return Message{Text: join(text, f.explainMissingTask(s, placer).Text)}
 	}
-	if m := cmp.Or(f.explainMissingTask(s, placer), f.explainUnreadyTask(s)); m.Text != "" {
+	if m := cmp.Or(f.explainMissingTask(s, placer), f.explainUnreadyTask(s), explainSlowStop(s)); m.Text != "" {
 		return m
 	}
 	return f.explainRest(s, placer)
@@ -244,6 +244,16 @@ func (f *findings) explainUnreadyTask(s *state.Service) Message {
 		return retrying(s, "the next one is starting")
 	}
 	return Message{Text: startText(f.unready)}
+}
+
+// explainSlowStop describes a task that takes long to stop. The result is empty if there is none.
+func explainSlowStop(s *state.Service) Message {
+	for _, t := range s.AllTasks() {
+		if t.StopsSlowly() && t.InContact() && !t.ShimIsSilent() {
+			return say("task on %s is still stopping; its stop_grace_period is %s", t.Host, t.Spec().Task.StopGrace.Short())
+		}
+	}
+	return Message{}
 }
 
 // isEnding reports whether the agent of a task stops it, as in a shutdown of its machine, or has done so.

@@ -17,7 +17,7 @@ const (
 	maxPasses = 6
 	// stalePass is how long a move may wait after a live pass before it makes one more.
 	stalePass = 15 * time.Second
-	// waitLimit is how long a transfer waits in a phase in which it has no steps. It begins no earlier than World.JobDeadline.
+	// waitLimit is how long a transfer waits in a phase in which it has no steps. It begins no earlier than World.AllowedUntil.
 	waitLimit = time.Hour
 	// resumeLimit is how long it waits for the services to be ready again.
 	resumeLimit = 10 * time.Minute
@@ -50,7 +50,10 @@ func (r run) advance() bool {
 		return r.follow()
 	case s.Round != "":
 		return r.dueOrRequeue(s.NotBefore) && r.beginRound()
-	case r.dueOrRequeue(s.Since.Add(waitLimit)) && r.dueOrRequeue(r.world.JobDeadline(t).Add(waitLimit)):
+	case r.dueOrRequeue(s.Since.Add(waitLimit)) && r.dueOrRequeue(r.world.AllowedUntil(t).Add(waitLimit)):
+		if t.Phase == api.Halting && r.halt() { // The last task has just ended, after a long grace period.
+			return true
+		}
 		r.abort("it has given up after an hour: it " + t.Message)
 		return false
 	case t.Phase == api.Placing:

@@ -101,7 +101,7 @@ func (w *world) Locate(p volumes.Place) (volumes.Place, Presence) {
 
 func (w *world) Check(*Transfer) string                { return w.answers["check"] }
 func (w *world) Runs(*Transfer) bool                   { return w.answers["idle"] == "" }
-func (w *world) JobDeadline(*Transfer) time.Time       { return time.Time{} }
+func (w *world) AllowedUntil(*Transfer) time.Time      { return time.Time{} }
 func (w *world) Urgency(*Transfer) Urgency             { return Wanted }
 func (w *world) Waits(*Transfer) string                { return w.answers["waits"] }
 func (w *world) Generation(*Transfer) int64            { return 0 }

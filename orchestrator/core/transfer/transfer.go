@@ -247,8 +247,8 @@ type World interface {
 	Runs(*Transfer) bool
 	// Waits returns why the tasks must not stop yet.
 	Waits(*Transfer) (why string)
-	// JobDeadline returns until when a drain of the source lets jobs run, or the zero time.
-	JobDeadline(*Transfer) time.Time
+	// AllowedUntil returns until when a drain of the source lets jobs run, or a stopping task may take its time. It may be zero.
+	AllowedUntil(*Transfer) time.Time
 	// Stop stops the tasks of the volumes, and reports whether all have ended. It may add Items to a move.
 	Stop(*Transfer) (ended bool)
 	// Generation returns the highest LastGeneration of the earlier transfers of the volumes.

@@ -92,12 +92,12 @@ func rests(sl *state.Slot) bool {
 // or has lost its machine, or the time for an update is over.
 func planHasFailed(s *state.Service, since time.Time) bool {
 	own := s.Current.Spec
-	allowed := own.Update.Deadline.D() + own.Restart.Delay.D()
+	allowed := own.Update.Deadline.D() + own.Restart.Delay.D() + own.Task.StopGrace.D()
 	if own.Task.Health != nil {
 		allowed += own.Task.Health.StartPeriod.D()
 	}
 	isStuck := func(sl *state.Slot) bool { return sl.GaveUp() || status.InCrashLoop(sl) || sl.Unplaced() }
 	isCutOff := func(t *state.Task) bool { return !t.Stopping && !t.InContact() }
 	return !s.Rollout.Failed.Before(since) || slices.ContainsFunc(s.Slots, isStuck) || hasTask(s, isCutOff) ||
-		s.DueOrRequeue(since.Add(allowed))
+		s.MissesDeadline(since.Add(allowed))
 }

@@ -11,7 +11,8 @@ import (
 // with its database. A removed service also waits until another service serves its host names; see package handover. A removed
 // service that waits keeps its slots, but starts no task.
 
-// orderTime is the longest that a removed service waits, because a task may hang, and versions may form a cycle.
+// orderTime limits the wait of a removed service, because a task may hang, and versions may form a cycle. A longer grace period
+// of a stopping task extends the wait.
 const orderTime = 5 * time.Minute
 
 // Remove begins to take a service down.
@@ -44,7 +45,7 @@ func waitsForRemoved(s *state.Service) bool {
 	}
 	for _, other := range s.Parent.Services {
 		if other.Removed && other.DependsOn(s) && !hasStopped(other) {
-			return !s.DueOrRequeue(s.RemovedAt.Add(orderTime)) || handover.Of(other).IsPending()
+			return !s.MissesDeadline(s.RemovedAt.Add(orderTime)) || handover.Of(other).IsPending()
 		}
 	}
 	return false

@@ -88,7 +88,7 @@ func waitsForStopped(s *state.Service) bool {
 	}
 	for todo := []*state.Service{s}; len(todo) > 0; todo = todo[1:] {
 		if todo[0] != s && todo[0].HasReachableTask() {
-			return !s.DueOrRequeue(s.StoppedAt.Add(orderTime))
+			return !s.MissesDeadline(s.StoppedAt.Add(orderTime))
 		}
 		todo = append(todo, dependents[todo[0].Name]...)
 		delete(dependents, todo[0].Name)

@@ -77,6 +77,7 @@ func (c *Controller) Reconcile() {
 		c.kind.Advance()
 		order.MakeWay(s)
 	}
+	s.NoteStops()
 	noteGap(s)
 	s.NoteWants()
 	s.NoteRoom()
@@ -180,6 +181,7 @@ func (c *Controller) TaskEnded(t *state.Task, end restart.End, _ string) {
 		s.Store.NoteMigration(s.Project, s.Name)
 	}
 	c.service.Store.Releases.TaskEnded(t, end.Cause)
+	t.NoteStopEnded()
 	c.kind.TaskEnded(t, end)
 }
 
