@@ -67,6 +67,8 @@ type Containers interface {
 	CPUTime(id ids.ContainerID) (time.Duration, error)
 	// SocketCounts returns a text that changes with the number of sockets in a container's network namespace; "" if that is unknown.
 	SocketCounts(id ids.ContainerID) string
+	// ExecSockets returns the inodes of the sockets that the processes of Exec have open in a container.
+	ExecSockets(ctx context.Context, id ids.ContainerID) ([]uint32, error)
 	// PID returns the ID of a running container's first process.
 	PID(ctx context.Context, id ids.ContainerID) (uint32, error)
 	// SweepNetworks releases the addresses that CNI plugins hold for removed containers, until ctx ends.

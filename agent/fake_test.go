@@ -200,6 +200,10 @@ func (f *fakeContainers) WriteLog(_ context.Context, _ ids.ContainerID, line str
 
 func (*fakeContainers) FollowNameService(context.Context) {}
 
+func (*fakeContainers) ExecSockets(context.Context, ids.ContainerID) ([]uint32, error) {
+	return nil, nil
+}
+
 func (*fakeContainers) SocketCounts(ids.ContainerID) string { return "" }
 
 func (*fakeContainers) CPUTime(ids.ContainerID) (time.Duration, error) { return 0, errs.Unsupported }

@@ -101,9 +101,9 @@ func (c *checks) checkPorts(e core.CheckPorts) {
 			cpu, _ := c.daemon.CPUTime(e.Container) // after an error, it is 0
 			withUDP := slices.ContainsFunc(e.Ports, func(p request.Port) bool { return p.UDP })
 			signs := listeners.Signs{CPU: cpu, Counts: c.daemon.SocketCounts(e.Container), WithUDP: withUDP}
-			sockets, err := c.scans.Get(e.Container, time.Now(), signs, func() ([]listeners.Socket, error) {
-				return listeners.Read(ns.Path(), withUDP)
-			})
+			read := func() ([]listeners.Socket, error) { return listeners.Read(ns.Path(), withUDP) }
+			ofCommands := func() ([]uint32, error) { return c.daemon.ExecSockets(c.Context(), e.Container) }
+			sockets, err := c.scans.Get(e.Container, time.Now(), signs, read, ofCommands)
 			result.Missing, result.Reason = listeners.Missing(e.Ports, sockets)
 			result.Served, result.Hidden = listeners.Ports(sockets)
 			result.Unknown = err != nil

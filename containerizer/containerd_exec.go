@@ -242,6 +242,8 @@ func (p *containerdProcess) shimKnows(ctx context.Context) bool {
 	return err == nil
 }
 
+func (p *containerdProcess) hostPID() uint32 { return p.pid }
+
 func (p *containerdProcess) resize(ctx context.Context, w Window) error {
 	return p.e.resizeTerminal(ctx, p.container, p.id, w)
 }

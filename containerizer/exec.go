@@ -75,6 +75,8 @@ type process interface {
 	wait(ctx context.Context) (exit, error)
 	resize(ctx context.Context, w Window) error
 	signal(ctx context.Context, sig syscall.Signal) error
+	// hostPID returns the ID of the process on the host. All processes that it starts remain its descendants.
+	hostPID() uint32
 	// remove kills the process if it still runs, and frees its resources. It is idempotent.
 	remove(ctx context.Context) error
 }
@@ -122,10 +124,11 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 			return nil, err
 		}
 	}
-	release, err := c.execs.enter(id)
+	entry, release, err := c.execs.enter(id)
 	if err != nil {
 		return nil, err
 	}
+	defer close(entry.started)
 	describe := func(o *specs.Spec) (*specs.Process, error) {
 		p, err := c.authorizedProcess(s, o, rec)
 		if err == nil {
@@ -138,6 +141,7 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 		release()
 		return nil, err
 	}
+	entry.pid = p.hostPID()
 	return &countedProcess{p: p, release: release}, nil
 }
 
@@ -324,31 +328,44 @@ func mergeEnv(env, overrides []string) []string {
 	return out
 }
 
-// execs counts the extra processes of each container. The zero value is ready to use.
+// execs lists the extra processes of each container. The zero value is ready to use.
 type execs struct {
 	mu   sync.Mutex
-	byID map[ids.ContainerID]int // number of processes; a container without any has no entry
+	byID map[ids.ContainerID][]*execEntry // a container without any has no entry
 }
 
-// enter adds one process to a container's count. The returned function subtracts it again.
+// execEntry is an extra process that is starting, or has not been closed yet.
+type execEntry struct {
+	started chan struct{} // closed when the start has succeeded or failed
+	pid     uint32        // on the host; 0 if the start has failed. Read it only after started is closed.
+}
+
+// enter adds a process to a container's list. The returned function removes it again.
 //
 // Errors: errs.Exhausted if the container already has maxExecs extra processes.
-func (e *execs) enter(id ids.ContainerID) (leave func(), err error) {
+func (e *execs) enter(id ids.ContainerID) (entry *execEntry, leave func(), err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.byID[id] >= maxExecs {
-		return nil, fmt.Errorf("the container already has %d extra processes, end one first: %w", maxExecs, errs.Exhausted)
+	if len(e.byID[id]) >= maxExecs {
+		return nil, nil, fmt.Errorf("the container already has %d extra processes, end one first: %w", maxExecs, errs.Exhausted)
 	}
 	if e.byID == nil {
-		e.byID = make(map[ids.ContainerID]int)
+		e.byID = make(map[ids.ContainerID][]*execEntry)
 	}
-	e.byID[id]++
-	return func() {
+	entry = &execEntry{started: make(chan struct{})}
+	e.byID[id] = append(e.byID[id], entry)
+	return entry, func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		e.byID[id]--
-		if e.byID[id] == 0 {
+		if e.byID[id] = slices.DeleteFunc(e.byID[id], func(other *execEntry) bool { return other == entry }); len(e.byID[id]) == 0 {
 			delete(e.byID, id)
 		}
 	}, nil
+}
+
+// list returns the extra processes of a container.
+func (e *execs) list(id ids.ContainerID) []*execEntry {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Clone(e.byID[id])
 }

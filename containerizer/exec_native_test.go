@@ -45,6 +45,7 @@ func TestExec(t *testing.T) {
 	t.Run("failed input", e.testFailedInput)
 	t.Run("signal and close", e.testSignalAndClose)
 	t.Run("many", e.testMany)
+	t.Run("sockets", e.testSockets)
 	t.Run("OOM score", e.testOOMScore)
 	t.Run("the container ends", e.testContainerEnds) // last, because it kills the container
 	if left, err := os.ReadDir(b.ExecDir()); err != nil || len(left) > 0 {
@@ -83,6 +84,25 @@ func (b execTestbed) run(t *testing.T, spec containerizer.ExecSpec, stdin io.Rea
 		t.Error(err)
 	}
 	return code, out.String(), errOut.String()
+}
+
+// testSockets finds the socket of a server that has left the shell which started it.
+func (b execTestbed) testSockets(t *testing.T) {
+	x, err := b.Exec(b.ctx, b.id, shellExec("(busybox nc -l -p 0 -e true &); sleep 1000"), containerizer.Streams{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for found := []uint32(nil); len(found) == 0; {
+		if found, err = b.ExecSockets(b.ctx, b.id); err != nil || b.ctx.Err() != nil {
+			t.Fatal("found no socket:", err)
+		}
+	}
+	if err := x.Close(b.ctx); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := b.ExecSockets(b.ctx, b.id); err != nil || len(found) > 0 {
+		t.Errorf("after the end of the process: got %v, %v", found, err)
+	}
 }
 
 func (b execTestbed) testCommands(t *testing.T) {

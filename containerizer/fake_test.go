@@ -70,6 +70,7 @@ type fakeExec struct{}
 
 func (fakeExec) wait(context.Context) (exit, error)           { return exit{code: 3}, nil }
 func (fakeExec) resize(context.Context, Window) error         { return nil }
+func (fakeExec) hostPID() uint32                              { return 0 }
 func (fakeExec) signal(context.Context, syscall.Signal) error { return nil }
 func (fakeExec) remove(context.Context) error                 { return nil }
 

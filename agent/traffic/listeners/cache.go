@@ -1,7 +1,9 @@
 package listeners
 
 import (
+	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,8 +38,12 @@ type scan struct {
 // maxCached limits the sockets of a scan that is kept. A task can open thousands.
 const maxCached = 64
 
-// Get returns the sockets of a container, which the caller must not change. It calls read unless a recent scan had the same signs.
-func (c *Cache) Get(id ids.ContainerID, now time.Time, signs Signs, read func() ([]Socket, error)) ([]Socket, error) {
+// Get returns the sockets of a container's own program, which the caller must not change. It calls read unless a recent scan had the
+// same signs. ofCommands returns the inodes of the sockets to leave out: those of `mezzo exec` and of checks, which the task's
+// successor will not open.
+func (c *Cache) Get(
+	id ids.ContainerID, now time.Time, signs Signs, read func() ([]Socket, error), ofCommands func() ([]uint32, error),
+) ([]Socket, error) {
 	c.mu.Lock()
 	last := c.last[id]
 	c.mu.Unlock()
@@ -46,6 +52,9 @@ func (c *Cache) Get(id ids.ContainerID, now time.Time, signs Signs, read func() 
 		return last.sockets, nil
 	}
 	sockets, err := read()
+	if slices.ContainsFunc(sockets, func(s Socket) bool { return !slices.Contains(last.sockets, s) }) {
+		sockets, err = keepOwn(sockets, read, ofCommands)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.last == nil {
@@ -60,4 +69,19 @@ func (c *Cache) Get(id ids.ContainerID, now time.Time, signs Signs, read func() 
 		c.last[id] = scan{now, signs, sockets}
 	}
 	return sockets, err
+}
+
+// keepOwn removes the sockets of commands. A command may end before ofCommands looks at it, so a socket counts only if it is still
+// open afterwards.
+func keepOwn(sockets []Socket, read func() ([]Socket, error), ofCommands func() ([]uint32, error)) ([]Socket, error) {
+	foreign, err := ofCommands()
+	later, readErr := read()
+	isOwn := make(map[uint32]bool, len(later))
+	for _, s := range later {
+		isOwn[s.Inode] = true
+	}
+	for _, inode := range foreign {
+		delete(isOwn, inode)
+	}
+	return slices.DeleteFunc(sockets, func(s Socket) bool { return !isOwn[s.Inode] }), errors.Join(err, readErr)
 }

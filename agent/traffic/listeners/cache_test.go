@@ -2,6 +2,7 @@ package listeners
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 )
@@ -26,10 +27,33 @@ func TestCache(t *testing.T) {
 	} {
 		var c Cache
 		now, scans := time.Now(), 0
-		read := func() ([]Socket, error) { scans++; return make([]Socket, scans), row.failure }
-		_, _ = c.Get("c", now, row.first, read) // the second call shows the result
-		if got, _ := c.Get("c", now.Add(row.later), row.second, read); len(got) != row.wantScans {
-			t.Errorf("%s: got the result of scan %d, want %d", name, len(got), row.wantScans)
+		read := func() ([]Socket, error) { scans++; return nil, row.failure }
+		for i, signs := range []Signs{row.first, row.second} {
+			_, _ = c.Get("c", now.Add(time.Duration(i)*row.later), signs, read, nil) // only the scans matter
 		}
+		if scans != row.wantScans {
+			t.Errorf("%s: got %d scans, want %d", name, scans, row.wantScans)
+		}
+	}
+}
+
+// TestSocketsOfCommands leaves out the socket of a command that runs, and that of a command which ends during the scan.
+func TestSocketsOfCommands(t *testing.T) {
+	own, ofExec, ofCheck := Socket{Inode: 1}, Socket{Inode: 2}, Socket{Inode: 3}
+	open, looks := []Socket{own, ofExec, ofCheck}, 0
+	read := func() ([]Socket, error) { return slices.Clone(open), nil }
+	ofCommands := func() ([]uint32, error) {
+		open, looks = open[:2], looks+1
+		return []uint32{ofExec.Inode}, nil
+	}
+	var c Cache
+	for _, sockets := range []int{3, 2, 1} {
+		open = open[:sockets]
+		if got, err := c.Get("c", time.Now(), Signs{}, read, ofCommands); err != nil || !slices.Equal(got, []Socket{own}) {
+			t.Errorf("with %d sockets: got %v, %v; want only %v", sockets, got, err, own)
+		}
+	}
+	if looks != 2 {
+		t.Errorf("looked %d times at the commands, want 2: a known socket needs no look", looks)
 	}
 }

@@ -25,8 +25,9 @@ const (
 	requestBytes  = 56
 	statesOffset  = 4 // request: a mask of the states of TCP
 	responseBytes = 72
-	portOffset    = 4 // response: the local port, big-endian
-	addressOffset = 8 // response: the local address
+	portOffset    = 4  // response: the local port, big-endian
+	addressOffset = 8  // response: the local address
+	inodeOffset   = 68 // response
 )
 
 // askForListeners returns the listening TCP sockets of the thread's network namespace.
@@ -93,6 +94,7 @@ func parseListener(family byte, row []byte) Socket {
 	}
 	return Socket{
 		Addr:     netip.AddrPortFrom(addr, binary.BigEndian.Uint16(row[portOffset:])),
+		Inode:    binary.NativeEndian.Uint32(row[inodeOffset:]),
 		OnlyIPv6: addr == netip.IPv6Unspecified() && slices.ContainsFunc(attributes, isOnlyIPv6),
 	}
 }

@@ -24,6 +24,7 @@ type Socket struct {
 	UDP  bool
 	// OnlyIPv6 is set if it accepts no IPv4, although it listens on [::]. It is known only for TCP.
 	OnlyIPv6 bool
+	Inode    uint32 // identifies it among the open files of a process
 }
 
 // maxSockets limits the rows that are read of one table, because a task can open any number of sockets.
@@ -69,6 +70,9 @@ const (
 	stateListen      = "0A"
 )
 
+// inodeColumn is the index of the inode among the fields of a table's row.
+const inodeColumn = 9
+
 // parse reads a table such as /proc/net/tcp. The kernel lists the listening sockets of TCP first, so parse stops
 // at the first connection.
 func parse(table io.Reader, udp bool) (all []Socket, err error) {
@@ -79,7 +83,7 @@ func parse(table io.Reader, udp bool) (all []Socket, err error) {
 		switch {
 		case rows == maxSockets:
 			return nil, fmt.Errorf("it has more than %d sockets: %w", maxSockets, errs.Exhausted)
-		case len(fields) < 4:
+		case len(fields) <= inodeColumn:
 			return nil, fmt.Errorf("the row %q is too short", lines.Text())
 		case !udp && fields[3] != stateListen:
 			return all, nil
@@ -90,7 +94,8 @@ func parse(table io.Reader, udp bool) (all []Socket, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("address %q: %w", fields[1], err)
 		}
-		all = append(all, Socket{Addr: addr, UDP: udp})
+		inode, _ := strconv.ParseUint(fields[inodeColumn], 10, 32) // 0 matches no open file
+		all = append(all, Socket{Addr: addr, UDP: udp, Inode: uint32(inode)})
 	}
 	return all, lines.Err()
 }

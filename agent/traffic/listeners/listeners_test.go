@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"mezzo/api/errs"
@@ -53,7 +54,7 @@ func TestParseKernelTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer table.Close()
-	want := Socket{Addr: netip.MustParseAddrPort(conn.LocalAddr().String()), UDP: true}
+	want := Socket{Addr: netip.MustParseAddrPort(conn.LocalAddr().String()), UDP: true, Inode: inodeOf(t, conn)}
 	if got, err := parse(table, true); err != nil || !slices.Contains(got, want) {
 		t.Errorf("got %v, %v; want a list with %v", got, err, want)
 	}
@@ -71,14 +72,28 @@ func TestAskForListeners(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	socketOf := func(a net.Addr) Socket { return Socket{Addr: netip.MustParseAddrPort(a.String())} }
+	want := Socket{Addr: netip.MustParseAddrPort(l.Addr().String()), Inode: inodeOf(t, l.(*net.TCPListener))}
+	isConnection := func(s Socket) bool { return s.Addr.String() == conn.LocalAddr().String() }
 	got, err := askForListeners()
 	if errors.Is(err, errs.Unsupported) {
 		t.Skip("the kernel lacks tcp_diag:", err)
 	}
-	if err != nil || !slices.Contains(got, socketOf(l.Addr())) || slices.Contains(got, socketOf(conn.LocalAddr())) {
+	if err != nil || !slices.Contains(got, want) || slices.ContainsFunc(got, isConnection) {
 		t.Errorf("got %v, %v; want a list with %v, and without %v", got, err, l.Addr(), conn.LocalAddr())
 	}
+}
+
+func inodeOf(t *testing.T, socket interface{ File() (*os.File, error) }) uint32 {
+	f, err := socket.File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return uint32(info.Sys().(*syscall.Stat_t).Ino)
 }
 
 func TestAskForListenersIsBounded(t *testing.T) {
@@ -117,10 +132,10 @@ func TestOnlyIPv6(t *testing.T) {
 }
 
 func TestParseIsBounded(t *testing.T) {
-	const listens = "0: 00000000000000000000000000000000:0050 00000000000000000000000000000000:0000 0A\n"
-	const connected = "1: 00000000:0051 00000000:1234 01\n"
+	const listens = "0: 00000000000000000000000000000000:0050 00000000000000000000000000000000:0000 0A 0:0 0:0 0 0 0 77\n"
+	const connected = "1: 00000000:0051 00000000:1234 01 0:0 0:0 0 0 0 78\n"
 	got, err := parse(strings.NewReader("header\n"+listens+strings.Repeat(connected, 2*maxSockets)), false)
-	if want := []Socket{{Addr: netip.MustParseAddrPort("[::]:80")}}; err != nil || !slices.Equal(got, want) {
+	if want := []Socket{{Addr: netip.MustParseAddrPort("[::]:80"), Inode: 77}}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("with many connections: got %v, %v; want %v", got, err, want)
 	}
 	if _, err := parse(strings.NewReader("header\n"+strings.Repeat(listens, maxSockets+1)), false); !errors.Is(err, errs.Exhausted) {
