@@ -233,6 +233,12 @@ func (r *serviceRun) fromFile(
 	if err != nil {
 		return nil, nil, err
 	}
+	if len(s.Task.Volumes()) > 0 && op.Client.RequireCurrent(ctx, "") == nil { // An older leader refuses the field.
+		job.FileServices = slices.Clone(file.Inactive)
+		for i := range file.Project.Services {
+			job.FileServices = append(job.FileServices, file.Project.Services[i].Name)
+		}
+	}
 	if r.noDeps || len(s.DependsOn) == 0 {
 		return s, nil, nil
 	}

@@ -65,7 +65,8 @@ type Change struct {
 
 	incoming    map[string]state.Restored // the data that the request restores, by the volume's own name
 	after       []*state.Claims           // the claims of the services in Next, in the same order
-	added       []*state.Claims           // the elements of after whose service is new to the project; see isNew
+	successors  []*state.Claims           // the elements of after that may replace a service which has left; see isSuccessor
+	takenOver   []takeover                // the mounts with data that successors take over
 	claimsAfter map[string]*state.Claims  // the elements of after, by service name
 	specs       map[string]*spec.Service  // the elements of Next, by service name
 	aliases     map[string]*state.Volume  // the aliases that the request adds, and the volume of each
@@ -89,8 +90,10 @@ func (pl Planner) newChange(p *proposal.Proposal, r Request) *Change {
 		c.specs[next.Name] = next
 		c.claimsAfter[next.Name] = state.ClaimsOf(p.Plan.Project, next, next.Replicas)
 		c.after = append(c.after, c.claimsAfter[next.Name])
-		if c.isNew(next.Name) {
-			c.added = append(c.added, c.claimsAfter[next.Name])
+	}
+	for _, next := range r.Next {
+		if c.isSuccessor(next) {
+			c.successors = append(c.successors, c.claimsAfter[next.Name])
 		}
 	}
 	return c

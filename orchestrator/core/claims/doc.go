@@ -20,8 +20,8 @@
 // Planner.Compare compares the table before and after a request, and applies one rule: if a writable mount of a
 // service has data, and the service will no longer get that data there, it asks, and names that service. mounts.go
 // contains the rule, and question.go the wording. A service that is only removed keeps its claims, and raises no
-// question. But a new service may be a removed one under another name, so a request that adds a service compares it
-// with every service that the project no longer contains.
+// question. But it may live on under another name, so a request that adds a service, or gives one a new volume, compares
+// that service with every service that the project no longer contains; see successors.go.
 //
 // Compare also asks about these cases:
 //

@@ -8,7 +8,6 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
-	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
 )
@@ -25,7 +24,7 @@ type loss struct {
 	heirs []state.Claim
 }
 
-// compareMounts applies the rule to each service that gets a new spec, and to each service that a new one may replace.
+// compareMounts applies the rule to each service that gets a new spec, and to each service that a successor may replace.
 func (c *Change) compareMounts() {
 	var all []loss
 	for _, before := range c.claimsOf(c.project()) {
@@ -36,7 +35,7 @@ func (c *Change) compareMounts() {
 	}
 	replaced := c.replacedClaims()
 	for _, before := range replaced {
-		all = append(all, c.lossesOf(before, c.added)...)
+		all = append(all, c.lossesOf(before, c.successors)...)
 		c.askAboutUnseen(before, nil)
 	}
 	c.askAboutLosses(all)
@@ -44,9 +43,10 @@ func (c *Change) compareMounts() {
 		c.askAboutOutside(after, c.usedMounts(after), []*state.Claims{after})
 	}
 	for _, before := range replaced {
-		c.askAboutOutside(before, before.Mounts, c.added)
+		c.askAboutOutside(before, before.Mounts, c.successors)
 		c.retire(before)
 	}
+	c.askAboutNewVolumes(replaced)
 }
 
 // mayChangeMounts reports whether the new spec of a service can give it other data than the claims before do.
@@ -64,6 +64,7 @@ func (c *Change) lossesOf(before *state.Claims, successors []*state.Claims) (all
 		}
 		if i := slices.IndexFunc(rows, same); i >= 0 {
 			c.askIfCovered(l, rows[i])
+			c.noteTakeover(takeover{l.was, rows[i].Service, c.resolve(l.was.Name), l.where()})
 		} else {
 			all = append(all, l)
 		}
@@ -107,7 +108,7 @@ func (c *Change) dataOf(before *state.Claims) (all []loss) {
 }
 
 // askAboutUnseen asks if a task of a service has not been seen running, and so may be writing to a VOLUME that is not known yet.
-// Any new mount in after may cover that VOLUME. after is nil for a service that a new one may replace.
+// Any new mount in after may cover that VOLUME. after is nil for a service that a successor may replace.
 func (c *Change) askAboutUnseen(before, after *state.Claims) {
 	s := c.Store.Service(before.Project, before.Service)
 	if s == nil || after != nil && !after.KeepsAnonymous {
@@ -169,101 +170,6 @@ func (c *Change) claimsOf(project string) (all []*state.Claims) {
 		}
 	}
 	return all
-}
-
-// isNew reports whether a service is new to the project: it does not exist, and any claims that it had are retired.
-func (c *Change) isNew(service string) bool {
-	if s := c.Store.Service(c.project(), service); s != nil {
-		return s.Removed && s.Unclaimed
-	}
-	return !c.Store.HasDownClaims(c.project(), service)
-}
-
-// replacedClaims returns the claims of the services that the request's new services may replace. A file does not say
-// whether a service was renamed, so any new service may be any service that the project no longer contains. Without
-// a new service the result is empty: a service that is only removed keeps its claims.
-func (c *Change) replacedClaims() []*state.Claims {
-	if len(c.added) == 0 {
-		return nil
-	}
-	own := slices.DeleteFunc(c.claimsOf(c.project()), c.isRetired)
-	if len(own) == 0 && c.File != nil && c.File.Origin != nil {
-		return c.claimsOfFormerProjects(c.File.Origin)
-	}
-	return slices.DeleteFunc(own, func(before *state.Claims) bool { return c.contains(before.Service) })
-}
-
-// isRetired reports whether an earlier request has already compared these claims with its new services; see retire.
-func (c *Change) isRetired(claims *state.Claims) bool {
-	if s := c.Store.Service(claims.Project, claims.Service); s != nil {
-		return s.Unclaimed
-	}
-	return !c.Store.HasDownClaims(claims.Project, claims.Service)
-}
-
-// contains reports whether a service is a part of the project after the request. A service that keeps running although
-// the file lacks it is not.
-func (c *Change) contains(service string) bool {
-	if c.File != nil {
-		return c.inFile(service)
-	}
-	return c.specs[service] != nil || !c.Removed[service] && c.Store.Service(c.project(), service).Exists()
-}
-
-// claimsOfFormerProjects returns the claims that a new project may replace, because it may be another project from its
-// directory under a new name. These are the other project's services that are removed, or whose name the file uses. If
-// the user has named either project apart from its file, two instances are intended, and the plan only warns.
-func (c *Change) claimsOfFormerProjects(origin *api.Origin) (all []*state.Claims) {
-	others := c.Store.ProjectsFrom(origin)
-	for _, project := range sorted.Keys(others) {
-		found := slices.DeleteFunc(c.claimsOf(project), func(before *state.Claims) bool {
-			return c.isRetired(before) || c.specs[before.Service] == nil && c.Store.Service(project, before.Service).Exists()
-		})
-		startsEmpty := func(before *state.Claims) bool {
-			after := c.claimsAfter[before.Service]
-			return after != nil && slices.ContainsFunc(c.dataOf(before), func(l loss) bool {
-				return l.data != nil && slices.ContainsFunc(heirIn(after, l.was, true), c.isEmpty)
-			})
-		}
-		if !others[project] && !origin.Instance {
-			all = append(all, found...)
-		} else if slices.ContainsFunc(found, startsEmpty) {
-			c.Warn("project %s comes from this directory too, and keeps its data; %s starts with empty volumes", project, c.project())
-		}
-	}
-	return all
-}
-
-func (c *Change) isEmpty(row state.Claim) bool { return !c.lookup(row.Name).HasData() }
-
-// retire adds the step that retires an element of replacedClaims, so that later new services don't raise its questions
-// again. The step runs only if a new service gets each of its mounts with data, or the user has answered the question
-// about that mount. If the service comes back, it is compared with its retired claims, and also counts as new.
-func (c *Change) retire(before *state.Claims) {
-	s := c.Store.Service(before.Project, before.Service)
-	if s.Exists() && s.Project != c.project() { // It is still a part of its own project.
-		return
-	}
-	c.Do(func() {
-		if s != nil {
-			s.Edit().Unclaimed = true
-		}
-		c.Store.RetireClaims(before.Project, before.Service)
-		c.Store.DropOrigins(before.Project)
-	})
-}
-
-// reclaim adds the steps that give their claims back to the running services that are a part of the project again.
-func (c *Change) reclaim() {
-	project := c.Store.Projects[c.project()]
-	if project == nil || c.File == nil && !c.WholeRelease {
-		return
-	}
-	for _, s := range project.Sorted() {
-		if s.Unclaimed && !s.Removed && c.contains(s.Name) {
-			c.Do(func() { s.Edit().Unclaimed = false })
-		}
-	}
 }
 
 // dropsMount reports whether a row is an anonymous volume whose mount point its service may no longer have, because

@@ -23,6 +23,7 @@ func (c *Change) askAboutOutside(before *state.Claims, used []spec.Mount, succes
 			continue
 		}
 		if i := slices.IndexFunc(successors, keeps); i >= 0 {
+			c.noteTakeover(takeover{state.Claim{Claims: before, Mount: was}, successors[i].Service, "", locationOf(was)})
 			current := cmp.Or(c.Store.ClaimsOfService(before.Project, before.Service), before)
 			if !slices.Equal(current.Mounts, successors[i].Mounts) {
 				c.askAboutCovers(state.Claim{Claims: successors[i], Mount: was}, slices.Concat(used, current.Mounts), "", locationOf(was))

@@ -63,13 +63,13 @@ func (c *Change) isReplaced(claims *state.Claims) bool {
 //  1. the row at the same mount point of the service with the same name;
 //  2. a mount of the same volume at another mount point;
 //  3. another new mount of the service; see guessNewMount;
-//  4. if the service leaves the file, the empty volumes that new services have at the same mount point. Named volumes
+//  4. if the service leaves the file, the empty volumes that its successors have at the same mount point. Named volumes
 //     take precedence over anonymous ones.
 func (c *Change) guessHeirs(l loss) []state.Claim {
 	if l.data == nil {
 		return nil
 	}
-	successors := c.added
+	successors := c.successors
 	after := c.claimsAfter[l.was.Service]
 	if after != nil {
 		successors = []*state.Claims{after}
@@ -89,7 +89,7 @@ func (c *Change) guessHeirs(l loss) []state.Claim {
 		return c.guessNewMount(l, after)
 	}
 	var all []state.Claim
-	for _, claims := range c.added {
+	for _, claims := range c.successors {
 		all = append(all, heirIn(claims, l.was, true)...)
 	}
 	all = slices.DeleteFunc(all, func(heir state.Claim) bool { return !c.isEmpty(heir) })
@@ -209,11 +209,11 @@ func (c *Change) describeLoser(was state.Claim) string {
 	}
 	const most = 5
 	var names []string
-	for _, claims := range c.added[:min(len(c.added), most)] {
+	for _, claims := range c.successors[:min(len(c.successors), most)] {
 		names = append(names, claims.Service)
 	}
-	if len(c.added) > most {
-		names = append(names, "another new service")
+	if len(c.successors) > most {
+		names = append(names, "another service")
 	}
 	return fmt.Sprintf("if %s replaces %s, that service would no longer get its", strings.Join(names, " or "), c.title(was))
 }
@@ -234,7 +234,7 @@ func (c *Change) describeHeir(q *api.DataQuestion, l loss, certain bool) {
 	switch {
 	case len(l.heirs) > 1:
 		q.Kind, q.Leave = api.StartsEmpty, "start empty, and "+leaveText
-		q.Text = fmt.Sprintf("several new services may start EMPTY in %s; %s stays in %s. To keep it, rename one service at a time",
+		q.Text = fmt.Sprintf("several services may start EMPTY in %s; %s stays in %s. To keep it, rename one service at a time",
 			target, owner, where)
 	case v == l.data && heir.Mount.Target != l.was.Mount.Target:
 		q.Leave = "mount it there"

@@ -335,10 +335,12 @@ func (pl Planner) checkNewNames(p *proposal.Proposal, job *spec.OneOff, next *sp
 	trial := proposal.New(p.Store, job.Project)
 	file := &api.Submission{Project: spec.Project{Name: job.Project}, Prune: true} // The question then doesn't name that flag.
 	for _, s := range cmp.Or(p.Store.Projects[job.Project], &state.Project{}).Sorted() {
-		if p.Store.Service(job.Project, job.Service) != nil { // Otherwise any of them may be the job's service under its former name.
+		// Without the job's file, any of them may be a service that is not deployed, under its former name.
+		if len(job.FileServices) == 0 && p.Store.Service(job.Project, job.Service) != nil {
 			file.Keep = append(file.Keep, s.Name)
 		}
 	}
+	file.Keep = append(file.Keep, job.FileServices[:min(len(job.FileServices), state.MaxServices)]...)
 	if sought := pl.Compare(trial, Request{Next: []*spec.Service{&asService}, File: file}).sought; sought != "" {
 		p.Refuse(errs.Conflict, "", "%s", whySought(sought)) // A job's client takes errs.Unavailable for a missing leader.
 	}

@@ -27,6 +27,8 @@ type OneOff struct {
 	// secrets. Its new volumes belong to the project, and with paths of the host it runs on the service's agent.
 	Project string `json:"project,omitempty"`
 	Service string `json:"service,omitempty"`
+	// FileServices names all services in the file of Service, also those of inactive profiles. None of them is Service under a former name.
+	FileServices []string `json:"file_services,omitempty"`
 	// Placement limits the agents that may run the task.
 	Placement Placement `json:"placement,omitzero"`
 }
