@@ -323,8 +323,7 @@ func (c *Core) buildStatus(e *taskEntry, u task.Update) *v1.TaskStatus {
 	}
 	e.describeTimes(c.now, s)
 	e.probes.Describe(s)
-	e.describeFrozen(s)
-	e.container.ports.describe(s)
+	e.describeReadiness(s)
 	e.container.image.describe(e.info, s)
 	c.describeShim(e, s)
 	c.describeResults(e, s)

@@ -1,10 +1,6 @@
 package core
 
 import (
-	"slices"
-
-	"google.golang.org/protobuf/proto"
-
 	"mezzo/agent/core/task"
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
@@ -26,15 +22,6 @@ func (c *Core) setFrozen(ev Frozen) {
 	}
 	e.stream.Supersede(v1.TaskState_TASK_RUNNING)
 	c.stepTask(e, change)
-}
-
-// describeFrozen marks a status of a frozen task.
-func (e *taskEntry) describeFrozen(s *v1.TaskStatus) {
-	if e.container.frozenWhy != "" && s.GetState() == v1.TaskState_TASK_RUNNING {
-		s.Message = proto.String(e.container.frozenWhy)
-		frozen := &v1.Label{Key: proto.String(labels.Frozen), Value: proto.String("true")}
-		s.Labels = &v1.Labels{Labels: append(slices.Clip(s.GetLabels().GetLabels()), frozen)}
-	}
 }
 
 // restoreFrozen reads from the task's newest saved status whether the task was frozen before the agent restarted.

@@ -10,6 +10,7 @@ import (
 	"mezzo/api/mesos/labels"
 	"mezzo/api/mesos/network/request"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/readiness"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/sites"
 )
@@ -119,14 +120,13 @@ func newPortWatch(info *v1.TaskInfo) portWatch {
 
 // restore takes the results from the task's newest status, after a restart of the agent.
 func (w *portWatch) restore(newest *v1.TaskStatus) {
-	l := newest.GetLabels()
-	w.missing, w.reason = labels.Value(l, labels.NotListening), labels.ReasonOf(newest)
-	w.served = labels.PortList(labels.Value(l, labels.Listening))
+	f := readiness.Of(newest)
+	w.missing, w.reason, w.served = f.NotListening, f.PortReason, f.Listening
 	if newest.GetState() == v1.TaskState_TASK_RUNNING { // Before that, the task awaits all ports of its launch.
-		w.awaited = labels.PortList(labels.Value(l, labels.AwaitPorts))
+		w.awaited = f.Unopened
 		w.unrouted = w.unrouted && w.awaited != ""
 		w.unanswered = slices.DeleteFunc(w.unanswered, func(r sites.Route) bool { return !slices.Contains(w.awaited.Ports(), r.Port) })
-		w.routesLabel = labels.Value(l, labels.Routes)
+		w.routesLabel = labels.Value(newest.GetLabels(), labels.Routes)
 	}
 }
 
@@ -273,30 +273,4 @@ func (w *portWatch) excuse(now time.Time, served labels.PortList, hidden []int) 
 		isReplaced := pickedAnother && labels.MayBeRandom(port)
 		return has(hidden, port) || !hasWaited && !isReplaced
 	}))
-}
-
-// describe adds the last result to a status of a running task.
-func (w *portWatch) describe(s *v1.TaskStatus) {
-	if s.GetState() != v1.TaskState_TASK_RUNNING {
-		return
-	}
-	if w.served != "" {
-		addLabel(s, labels.Listening, string(w.served))
-	}
-	if w.awaited != "" {
-		addLabel(s, labels.AwaitPorts, string(w.awaited))
-	} else if w.unrouted {
-		addLabel(s, labels.AwaitPorts, string(labels.ListPorts(w.sites)))
-	}
-	if w.routesLabel != "" {
-		addLabel(s, labels.Routes, w.routesLabel)
-	}
-	if w.missing == "" {
-		return
-	}
-	addLabel(s, labels.NotListening, w.missing)
-	labels.AddReason(s, w.reason)
-	if s.GetMessage() == "" {
-		s.Message = new(w.missing)
-	}
 }

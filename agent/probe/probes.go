@@ -113,10 +113,15 @@ func (p *Probes) Describe(s *v1.TaskStatus) {
 	if p.starting && slices.Contains(live, s.GetState()) {
 		addLabel(s, labels.HealthStarting, "true")
 	}
-	if p.reason != "" && s.GetState() == v1.TaskState_TASK_RUNNING {
-		addLabel(s, labels.CheckReason, string(p.reason))
-		s.Message = new(p.why)
+}
+
+// MissingProgram returns why the container can't run the program of the health check, as a code and as a message. Both are empty if
+// it can.
+func (p *Probes) MissingProgram() (reasons.Code, string) {
+	if p.reason == "" {
+		return "", ""
 	}
+	return p.reason, p.why
 }
 
 func addLabel(s *v1.TaskStatus, key, value string) {

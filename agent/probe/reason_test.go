@@ -57,9 +57,8 @@ func TestCheckReason(t *testing.T) {
 		now, _ := p.NextWake()
 		p.Due(now, func(k Kind, a Attempt) {
 			if p.Result(now, k, a.Number, o) != nil {
-				s := &v1.TaskStatus{State: v1.TaskState_TASK_RUNNING.Enum()}
-				p.Describe(s)
-				got = append(got, now.Sub(start).String()+" "+labels.Value(s.GetLabels(), labels.CheckReason))
+				code, _ := p.MissingProgram()
+				got = append(got, now.Sub(start).String()+" "+string(code))
 			}
 		})
 	}

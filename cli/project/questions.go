@@ -40,7 +40,7 @@ func AddQuestionFlags(f *pflag.FlagSet) {
 
 // addYesFlag adds --yes to a command that may stop tasks.
 func addYesFlag(f *pflag.FlagSet) {
-	f.Bool(flagName(yesFlag), false, "don't ask before stopping a task that may still be setting up its data")
+	f.Bool(flagName(yesFlag), false, "don't ask before an outage, or before stopping a task that may still be setting up its data")
 }
 
 func flagName(flag string) string { return strings.TrimPrefix(flag, "--") }
@@ -101,7 +101,7 @@ func (a *Answers) settle(ctx context.Context, d cmdutil.Deps, questions ...quest
 	return nil
 }
 
-// takeRisks returns a question for each loss that the leader predicts, and removes the warnings that say the same from the plan.
+// takeRisks returns a question for each loss or outage that the leader predicts, and removes the warnings that say the same from the plan.
 func takeRisks(plan *services.Plan) (questions []question) {
 	for _, risk := range plan.Risks {
 		questions = append(questions, question{risk, "Go on?", yesFlag})
@@ -150,9 +150,10 @@ func confirmCommands(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, 
 }
 
 // confirmPlans asks the questions that the leader's plans for some commands raise. At a terminal, it leaves those about data to send.
+// It adds the outages to which the user has agreed to the commands.
 func confirmPlans(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, answers *Answers, commands []services.Command) error {
 	stopping := []services.Verb{services.Scale, services.Restart, services.Rollback, services.Stop, services.Down}
-	for _, command := range commands {
+	for i, command := range commands {
 		if !slices.Contains(stopping, command.Verb) {
 			continue
 		}
@@ -164,6 +165,7 @@ func confirmPlans(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ans
 		if err := answers.settle(ctx, d, append(takeRisks(plan), versionQuestion(command, plan)...)...); err != nil {
 			return err
 		}
+		commands[i].StopFirst = plan.StopFirst
 		if data := (consent{flags: command.Data}); d.Keyboard == nil && slices.ContainsFunc(plan.Questions, data.isOpen) {
 			data.print(d.Stderr, plan.Questions)
 			_, err := data.ask(ctx, d, plan.Questions)

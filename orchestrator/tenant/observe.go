@@ -46,6 +46,9 @@ func (t *tenant) observeAgents(now *cluster.Observation) {
 		return
 	}
 	t.agentsAsked = now.Asked
+	if now.Allocated != nil {
+		t.core.Handle(time.Now(), event.Allocated{ByAgent: now.Allocated})
+	}
 	if !proto.Equal(now.Agents, t.seen.Agents) {
 		t.handle(event.Agents{Agents: now.Agents})
 		t.seen.Agents = now.Agents

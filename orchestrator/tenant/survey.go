@@ -171,7 +171,7 @@ func (set *Set) planAfterSurveys(ctx context.Context, team string, makePlan func
 	if err != nil {
 		return plan, err
 	}
-	err = set.with(ctx, team, func(one *tenant) (err error) {
+	err = set.withAgents(ctx, team, func(one *tenant) (err error) {
 		snapshots := one.core.Snapshots(time.Now())
 		snapshots.Unsurveyed = cmp.Or(slices.Concat(unlisted, unasked)...)
 		defer func() { snapshots.Unsurveyed = "" }()

@@ -78,7 +78,7 @@ func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 	case cmd.Verb == api.RunNow:
 		pl.proposeRun(p, selected[0])
 	case cmd.Verb == api.Restart:
-		pl.proposeRestart(p, all, selected, cmd.Service != "")
+		pl.proposeRestart(p, all, selected, cmd.Service != "", cmd.StopFirst)
 	case cmd.Verb == api.Rollback:
 		pl.proposeRollback(p, cmd)
 	case cmd.Verb == api.Retry:
@@ -215,8 +215,8 @@ func (pl *Planner) proposeRun(p *proposal.Proposal, s *state.Service) {
 
 // proposeRestart restarts the selected services, and those that follow them. A job, or another one-shot
 // command that has completed, runs again only if it was named. So does a migration that restored data lacks, and a
-// service that the file lacks and that a new service may have replaced.
-func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.Service, named bool) {
+// service that the file lacks and that a new service may have replaced. stopFirst is as in the command.
+func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.Service, named bool, stopFirst []string) {
 	if named && selected[0].Current.Spec.Job != nil {
 		pl.proposeRun(p, selected[0])
 		return
@@ -234,6 +234,7 @@ func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.S
 	var specs []spec.Service
 	for _, s := range all {
 		specs = append(specs, *s.Current.Spec)
+		specs[len(specs)-1].Replicas = s.Replicas
 	}
 	restarted := followers(specs, replaced)
 	for _, s := range all {
@@ -251,6 +252,7 @@ func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.S
 			p.Add(api.Change{Service: s.Name, Action: api.StartTasks, Version: s.CurrentNumber}, func() { workload.Start(s) })
 		}
 	}
+	pl.describeOutages(p, specs, stopFirst, false /* isRollback */)
 	volume.DescribeAnonymous(p, specs)
 }
 

@@ -128,6 +128,9 @@ func (pl *Planner) proposeReturn(p *proposal.Proposal, way *release.Return) {
 	for _, k := range way.Versions {
 		returnService(p, way, k)
 	}
+	if way.Why == "" { // Nobody reads the plan of an automatic rollback.
+		pl.describeOutages(p, specs, nil, true /* isRollback */)
+	}
 	difference.Finish()
 	p.Do(func() { way.Finish(p.Author.Name) })
 }

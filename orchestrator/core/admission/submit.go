@@ -151,6 +151,7 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 	}
 	skipMigrations(p, difference.Skip)
 	difference.Finish()
+	pl.describeOutages(p, specs, sub.StopFirst, false /* isRollback */)
 	noteRunTwice(p, specs)
 	pl.volumes.NoteLeases(p, &sub.Project, specs)
 	noteStarts(p)

@@ -61,7 +61,7 @@ type Usage struct{ Tasks []*usage.TaskUsage }
 const UsageInterval = 15 * time.Second
 
 // Allocated has the unreserved resources that the tasks of all frameworks use, by agent ID. The core keeps the map, and only reads it.
-// It changes no decision, and only says whether a recovery would find room.
+// It changes no decision, and only says whether a recovery or an update would find room.
 type Allocated struct {
 	ByAgent map[string]resources.Quantities
 }

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/readiness"
 	"mezzo/api/mezzo/reasons"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/readable"
@@ -93,7 +94,7 @@ func Live(t *state.Task, status *v1.TaskStatus) {
 	Confirm(t)
 	t.Update(func(r *state.TaskRecord) {
 		copyStatus(r, status)
-		notePorts(t, r, status)
+		noteFindings(t, r, status)
 		if r.State == v1.TaskState_TASK_RUNNING && r.Running.IsZero() {
 			r.Running = t.Store().Now
 			t.Slot.NoteLaunchWorked()
@@ -132,9 +133,6 @@ func copyStatus(r *state.TaskRecord, status *v1.TaskStatus) {
 	if status.Healthy != nil {
 		r.SetCheckResult(status.GetHealthy())
 	}
-	if state.FromAgent(status) {
-		r.Frozen = labels.Value(status.GetLabels(), labels.Frozen) != ""
-	}
 	for _, network := range status.GetContainerStatus().GetNetworkInfos() {
 		if addresses := network.GetIpAddresses(); len(addresses) > 0 {
 			r.Address = readable.Cut(addresses[0].GetIpAddress(), 64)
@@ -143,23 +141,17 @@ func copyStatus(r *state.TaskRecord, status *v1.TaskStatus) {
 	}
 }
 
-// notePorts copies what the task's agent says about its ports into r, which is its record.
-func notePorts(t *state.Task, r *state.TaskRecord, status *v1.TaskStatus) {
+// noteFindings copies what the task's agent says about its readiness into r, which is its record.
+func noteFindings(t *state.Task, r *state.TaskRecord, status *v1.TaskStatus) {
 	if !state.RunsOnAgent(status) {
 		if t.Launched.Before(t.Store().Config.Restored) { // The update that ended its wait may be newer than the backup.
 			r.Unopened = ""
 		}
 		return
 	}
-	l, now := status.GetLabels(), t.Store().Now
-	ports := func(key string) labels.PortList {
-		return labels.ListPorts(labels.PortList(labels.Value(l, key)).Ports())
-	}
-	wasClosed, before := r.NotListening != "", r.Listening
-	r.NotListening = readable.Cut(labels.Value(l, labels.NotListening), state.MaxMessageBytes)
-	r.PortReason = portReason(status)
-	r.Listening, r.Unopened = ports(labels.Listening), ports(labels.AwaitPorts)
-	if digest := labels.Value(l, labels.Routes); digest != "" {
+	now, wasClosed, before := t.Store().Now, r.NotListening != "", r.Listening
+	r.Findings = readiness.Of(status)
+	if digest := labels.Value(status.GetLabels(), labels.Routes); digest != "" {
 		r.RoutesDigest = readable.Cut(digest, 64)
 	}
 	if r.PortReason != reasons.ListensElsewhere && r.PortReason != reasons.ServerError {
@@ -185,19 +177,9 @@ func recordStartTime(t *state.Task, took time.Duration) {
 	}
 }
 
-// portReason returns why a port is closed, or "". It returns only known codes, because the result is stored.
-func portReason(status *v1.TaskStatus) reasons.Code {
-	known := []reasons.Code{reasons.NotListening, reasons.ListensElsewhere, reasons.ServerError}
-	if code := labels.ReasonOf(status); slices.Contains(known, code) {
-		return code
-	}
-	return ""
-}
-
 func fitForTraffic(t *state.Task) bool {
-	answers := !t.IsUnhealthy() && !t.Frozen && t.Unopened == ""
 	hasEnded := t.EndAnnounced || t.IsFenced()
-	return t.State == v1.TaskState_TASK_RUNNING && answers && !hasEnded
+	return t.State == v1.TaskState_TASK_RUNNING && t.WhyNotReady() == readiness.Ready && !hasEnded
 }
 
 // noteProgress records how far the agent has got with the start of a task.
@@ -213,17 +195,11 @@ func noteProgress(t *state.Task, status *v1.TaskStatus) {
 
 // noteCheck records the first failure and the first success of the task's health check. Call it after t has taken the status.
 func noteCheck(t *state.Task, status *v1.TaskStatus) {
-	code := reasons.Code(labels.Value(status.GetLabels(), labels.CheckReason))
-	missing := code == reasons.CommandNotFound || code == reasons.CommandNotExecutable
-	if state.FromAgent(status) && missing != t.CheckMissing {
-		t.CheckMissing = missing
-		t.Service().MarkDirty()
-	}
 	if t.HasBeenReady() {
 		return
 	}
 	firstFailure := t.IsUnhealthy() && t.CheckFailure == "" && status.GetReason() == v1.TaskStatus_REASON_TASK_HEALTH_CHECK_STATUS_UPDATED
-	if firstFailure || missing {
+	if firstFailure || state.RunsOnAgent(status) && t.CheckReason != "" {
 		t.CheckFailure = readable.Cut(status.GetMessage(), state.MaxMessageBytes/2)
 	}
 	if t.Ready.IsZero() {

@@ -21,18 +21,10 @@ func PortHolder(v *state.Version) (holder *state.Task, port int) {
 	return holder, port
 }
 
-// willStop reports whether a task is going to stop, whatever other services do. An update that needs a port of another service
-// does not count, because two services that swap their ports would wait for each other.
+// willStop reports whether a task is going to stop. If its own update waits for the service that needs its port, Taker ends the wait.
 func willStop(t *state.Task) bool {
 	s := t.Service()
-	if t.Stopping || s.Removed {
-		return true
-	}
-	updates := s.Rollout.InProgress() && s.Rollout.Released() && !t.Version.IsCurrent() && t.Slot.Run == 0
-	if updates {
-		eachHolder(s.Current, func(*state.Task, int) { updates = false })
-	}
-	return updates
+	return t.Stopping || s.Removed || s.Rollout.InProgress() && !t.Version.IsCurrent() && t.Slot.Run == 0
 }
 
 // eachHolder calls f, in any order, for each task of the team's other services that has a port of v. It omits lost tasks, from

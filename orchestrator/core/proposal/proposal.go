@@ -86,7 +86,7 @@ func (p *Proposal) Warn(format string, args ...any) {
 	p.Plan.Warnings = append(p.Plan.Warnings, fmt.Sprintf(format, args...))
 }
 
-// Risk adds a warning that predicts a loss of data, and that clients therefore ask the user about.
+// Risk adds a warning that predicts a loss of data or an outage, and that clients therefore ask the user about.
 func (p *Proposal) Risk(format string, args ...any) {
 	p.Warn(format, args...)
 	p.Plan.Risks = append(p.Plan.Risks, fmt.Sprintf(format, args...))

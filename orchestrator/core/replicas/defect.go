@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/labels"
-	"mezzo/api/mezzo/reasons"
+	"mezzo/api/mezzo/readiness"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
 )
@@ -17,17 +17,17 @@ const misboundTime = time.Minute
 // deadline. The task keeps running, and may still recover.
 func noteDefect(t *state.Task) {
 	s, defect := t.Service(), ""
-	switch {
+	switch why := t.WhyNotReady(); {
 	case t.Serving():
 	case t.ShimIsSilent():
 		defect = t.Defect
-	case t.CheckMissing:
+	case why == readiness.CheckMissing:
 		defect = "can't run its health check: " + t.CheckFailure + "; add the program to the image, or change the check"
-	case isDeaf(t) && t.PortReason == reasons.ServerError:
+	case why == readiness.ServerError && hasHadItsTime(t):
 		defect = "is not ready: " + status.ServerErrorText(t)
-	case isDeaf(t):
+	case why == readiness.ListensElsewhere && hasHadItsTime(t):
 		defect = "refuses connections to a port that it must serve: " + t.NotListening + status.ReadyPortsAdvice(t)
-	case t.IsUnhealthy() || !t.Confirmed: // The master's answers to a new leader lack the agent's labels.
+	case why == readiness.Unhealthy || !t.Confirmed: // The master's answers to a new leader lack the agent's labels.
 		defect = t.Defect
 	}
 	t.Update(func(r *state.TaskRecord) { r.Defect = defect })
@@ -37,12 +37,8 @@ func noteDefect(t *state.Task) {
 	}
 }
 
-// isDeaf reports whether a task has started, and has listened in the wrong place, or has answered with server errors, for too
-// long. While its check fails, the check decides.
-func isDeaf(t *state.Task) bool {
-	if t.Unopened == "" || t.Misbound.IsZero() || t.IsUnhealthy() {
-		return false
-	}
+// hasHadItsTime reports whether a task has listened in the wrong place, or has answered with server errors, for too long.
+func hasHadItsTime(t *state.Task) bool {
 	s, own := t.Service(), t.Spec()
 	end := t.Misbound.Add(max(misboundTime, own.Update.Deadline.D()/10))
 	end = state.Latest(end, t.Running.Add(2*s.SlowestStart))

@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"cmp"
 	"slices"
 
 	api "mezzo/api/mezzo/services"
@@ -26,17 +27,19 @@ type pass struct {
 
 	sizes    map[*state.Version]sizing.Size // of the next task
 	staying  map[*state.Node]int            // the tasks that stay on each agent; only counted with MaxPerAgent
+	takers   map[*state.Version]string      // the results of order.TakerOf
 	queue    []*state.Slot                  // wait for their turn in an update
 	moves    []*state.Task                  // must stop before they can move
 	roomless *bool                          // whether no agent may take a further task; nil until it is needed
 	down     int                            // the result of volume.MembersDown, and the replicas that this walk takes down
+	cramped  *state.Slot                    // the slot whose old task stops first for lack of capacity; nil until takeCrampedTurn needs it
 	noReturn bool                           // the rollout is held, and only a person may return to the stable version
 }
 
 // reconcileSlots reconciles all slots of a service, and counts them. It reports whether it got through.
 func reconcileSlots(s *state.Service, placer *placement.Placer) bool {
 	p := pass{Service: s, placer: placer, sizes: map[*state.Version]sizing.Size{}, staying: map[*state.Node]int{}, down: volume.MembersDown(s)}
-	p.recovery.Service = s
+	p.recovery.Service, p.takers = s, map[*state.Version]string{}
 	p.names = handover.Of(s)
 	p.noReturn = s.Rollout.Held() && rollout.IsPastReturn(s)
 	var counts state.ReplicaCounts
@@ -83,6 +86,9 @@ func (p *pass) beginMoves() {
 func (p *pass) versionFor(sl *state.Slot) *state.Version {
 	if sl.MayChange() {
 		return p.Current
+	}
+	if stable := p.Stable(); stable != nil && order.HasLostPort(stable) {
+		return nil
 	}
 	if !p.noReturn || !sl.IsAhead() {
 		return p.Stable()
@@ -168,7 +174,9 @@ func (p *pass) reconcileSlot(sl *state.Slot) state.Want {
 	if launchesNothing || roomIsUseless(sl) {
 		sl.DropRoom()
 	}
-	switch {
+	switch holder := cmp.Or(old, current); {
+	case holder != nil && p.takerOf(holder) != "":
+		return p.yieldPort(sl, holder, holder == old && current == nil)
 	case current != nil:
 		return p.keep(sl, current, old, v)
 	case sl.Done != "":

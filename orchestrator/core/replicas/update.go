@@ -40,6 +40,13 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 			p.RequeueAt(p.Store.Now.Add(p.roomTime()))
 			return w
 		}
+		if p.mustSpare(sl) {
+			w.Spares = old.Node.Total.Contains(v.Needs(w.Size))
+			return w
+		}
+		if !p.takeCrampedTurn(sl) {
+			return w
+		}
 		if !p.Rollout.Cramped {
 			p.Edit().Rollout.Cramped = true
 			p.Report(api.RolloutEvent, "no capacity for a new task beside the old one; old tasks stop first where that frees enough")
@@ -64,6 +71,54 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 		return state.Want{}
 	}
 	return w
+}
+
+// takerOf returns the service for which a task must stop without its turn, or ""; see order.TakerOf.
+func (p *pass) takerOf(t *state.Task) string {
+	if _, known := p.takers[t.Version]; !known && p.WhyCannotLaunch() == "" {
+		p.takers[t.Version] = order.TakerOf(t.Version)
+	}
+	return p.takers[t.Version]
+}
+
+// yieldPort stops a task whose port another service needs first. If pulls is set, the slot gets its new image before that.
+func (p *pass) yieldPort(sl *state.Slot, t *state.Task, pulls bool) state.Want {
+	if pulls {
+		if !p.DueOrRequeue(sl.NotBefore) || rollout.MustStop(p.Service) {
+			return state.Want{}
+		}
+		if pull, done := p.pullFirst(sl, t, p.Current); !done {
+			return pull
+		}
+		sl.Edit().Turn = p.Rollout.ID
+	}
+	t.Stop(p.takerOf(t) + " takes over its port")
+	p.MarkDirty()
+	return state.Want{}
+}
+
+// mustSpare reports whether the old task of a slot must not stop for lack of capacity, because it is the last ready one. If the user
+// has agreed to that outage, the rollout's order is stop-first instead; see package admission. A rollback waits for no answer.
+func (p *pass) mustSpare(sl *state.Slot) bool {
+	isRollback := p.Rollout.WentBack() || p.Rollout.Trigger == state.Revert
+	servesToo := func(other *state.Slot) bool { return other != sl && other.Available() }
+	return !isRollback && sl.Available() && !slices.ContainsFunc(p.Slots, servesToo)
+}
+
+// takeCrampedTurn reports whether the old task of a slot may stop now for lack of capacity. One slot at a time does that, until its new
+// task has proven itself or has failed.
+func (p *pass) takeCrampedTurn(sl *state.Slot) bool {
+	hasBegun := func(other *state.Slot) bool {
+		stopsFirst := other.Room != nil || other.Pull != nil || other.Want.Kind == state.WantRoom
+		return stopsFirst && other.Busy && other.FailedIn != p.Rollout.ID
+	}
+	if p.cramped == nil {
+		p.cramped = sl
+		if i := slices.IndexFunc(p.Slots, func(other *state.Slot) bool { return !other.Retired && hasBegun(other) }); i >= 0 {
+			p.cramped = p.Slots[i]
+		}
+	}
+	return p.cramped == sl
 }
 
 // hasWaitedForRoom reports whether a slot has wanted w for so long that its old task should stop first.

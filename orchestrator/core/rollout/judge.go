@@ -125,6 +125,7 @@ func rollbackCommand(s *state.Service) string {
 
 // failUpdate applies Update.OnFailure.
 func failUpdate(s *state.Service, why string) {
+	why += s.OverlapAdvice()
 	markFailed(s, why)
 	switch r := &s.Rollout; {
 	case r.Phase == state.RollingBack:

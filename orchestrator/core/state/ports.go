@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mezzo/api/mesos/labels"
+	"mezzo/api/mezzo/readiness"
 	"mezzo/api/mezzo/services/spec"
 )
 
@@ -109,6 +110,33 @@ func (v *Version) hasFixedPort(port int) bool {
 // HasProgramOf reports whether two versions describe the same task and image, as they do after `mezzo restart`.
 func (v *Version) HasProgramOf(other *Version) bool {
 	return v.Hash == other.Hash && v.Digest == other.Digest
+}
+
+// WhyNotReady returns readiness.Ready, or what keeps a running task from getting traffic.
+func (t *Task) WhyNotReady() readiness.Cause { return t.Why(t.IsUnhealthy()) }
+
+// OverlapAdvice returns the end of the message of a failed update, if a new task has run beside its old task and has never been ready.
+// Only the orchestrator knows of the old task, which may hold a lock that the new one needs. Otherwise it returns "".
+func (s *Service) OverlapAdvice() string {
+	isOld := func(t *Task) bool { return t.Serving() && !t.Version.IsCurrent() }
+	for _, sl := range s.Slots {
+		last, isAdvised := sl.Last, false // The status of a live task that awaits a learned port names ready_ports already.
+		if t := sl.Staying(); t != nil && t.Version.IsCurrent() {
+			last, isAdvised = &t.TaskRecord, t.AwaitsLearnedPort()
+		}
+		if last == nil || last.VersionNumber != s.CurrentNumber || !slices.ContainsFunc(sl.Tasks, isOld) {
+			continue
+		}
+		const stopFirst = "; if it can't get ready while the old task runs, set `deploy.update_config.order: stop-first`"
+		switch why := last.Why(last.IsUnhealthy()); {
+		case last.Running.IsZero() || last.HasBeenReady():
+		case why == readiness.Unhealthy || why == readiness.ServerError || why.IsPort() && isAdvised:
+			return stopFirst
+		case why == readiness.NotListening || why == readiness.ListensElsewhere:
+			return stopFirst + "; x-mezzo.ready_ports lists the unpublished ports to wait for"
+		}
+	}
+	return ""
 }
 
 // AwaitsLearnedPort reports whether the task waits for a port only because an earlier task has listened on it, and not

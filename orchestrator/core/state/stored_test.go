@@ -10,8 +10,8 @@ import (
 // These are the fields of records as release 0.3.0 writes them, in its order, and with all flags set.
 const (
 	fullTask = `"id":"t","version":2,"agent":"a","host":"h","size":{"cpu":1,"mem":2},"state":1,"message":"\u003cm\u003e",` +
-		`"address":"10.0.0.1","ending":"e","not_listening":"n","port_reason":"r","misbound":TIME,"listening":"80","awaits":"81",` +
-		`"unopened":"82","defect":"d","stale":"st","kept":"k","unwritten":true,"unwritten_volumes":"[]","disk":"di",` +
+		`"address":"10.0.0.1","ending":"e","not_listening":"n","port_reason":"r","listening":"80","unopened":"82","misbound":TIME,` +
+		`"awaits":"81","defect":"d","stale":"st","kept":"k","unwritten":true,"unwritten_volumes":"[]","disk":"di",` +
 		`"port":5051,"creates":true,"launched":TIME,"running":TIME,"ready":TIME,"ended":TIME,"orphaned":TIME,"lease":45,"fenced":TIME,` +
 		`"unhealthy":true,"frozen":true,"passed":true,"proven":true,"by_tag":true,"stopping":true,"spared":true,"condemned":true`
 	fullVolume = `"name":"v","kind":"named","project":"p","created":TIME,"aliases":["w"],"mounted":"w","agent":"a","disk":"d",` +

@@ -10,7 +10,7 @@ import (
 	"mezzo/api/mesos/labels"
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/api/mezzo/reasons"
+	"mezzo/api/mezzo/readiness"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/sites"
@@ -45,18 +45,13 @@ type TaskRecord struct {
 	// Ending describes how the task ended, as a phrase that follows "its task" in status messages, such as "exited
 	// with code 1". Unlike Message, it never quotes a program's output. It may be empty. See SetEnding.
 	Ending string `json:"ending,omitempty"`
-	// NotListening is the value of the label labels.NotListening in the agent's latest status update, which
-	// describes a port on which the task does not listen. PortReason is the matching reason code.
-	NotListening string       `json:"not_listening,omitempty"`
-	PortReason   reasons.Code `json:"port_reason,omitempty"`
+	// Findings comes from the agent's latest status of the running task. Until the first one, Unopened is Awaits.
+	readiness.Findings
 	// Misbound is when PortReason became reasons.ListensElsewhere or ServerError. It is zero while PortReason is neither.
 	Misbound time.Time `json:"misbound,omitzero"`
-	// Listening lists the ports on which the task listens, from the agent's label labels.Listening.
-	Listening labels.PortList `json:"listening,omitempty"`
 	// Awaits lists the ports on which the task must listen before it counts as ready. It is fixed at the launch;
-	// see Version.PortsToAwait. Unopened lists the awaited ports on which the task does not listen yet.
-	Awaits   labels.PortList `json:"awaits,omitempty"`
-	Unopened labels.PortList `json:"unopened,omitempty"`
+	// see Version.PortsToAwait.
+	Awaits labels.PortList `json:"awaits,omitempty"`
 	// RoutesDigest is the agent's label labels.Routes, or until the first one the digest of the routes of the launch. It is empty
 	// if the task's host names have never changed. FormerRoutes has the routes that its version has given up, and that the task
 	// keeps until another service serves them; see package handover.
@@ -104,7 +99,6 @@ type TaskRecord struct {
 	Readiness Readiness `json:"-"`
 
 	// These facts are independent of each other and of the two states.
-	Frozen   bool `json:"frozen,omitempty"`   // the agent has frozen the task because it was filling the disk
 	ByTag    bool `json:"by_tag,omitempty"`   // launched with an image tag, and the digest is not reported yet
 	Stopping bool `json:"stopping,omitempty"` // the scheduler has decided to kill the task, so its end is no failure
 }
@@ -125,7 +119,6 @@ type Task struct {
 	ExitCode     *int   `json:"-"` // from the latest status update; nil unless the command has exited
 	Progress     string `json:"-"` // the agent's progress in starting the task, such as "Pulling the image: 2 of 6 MiB"
 	CheckFailure string `json:"-"` // why the health check first failed, if that happened before the task was ever ready
-	CheckMissing bool   `json:"-"` // the agent can't run the health check's program; CheckFailure gives the details
 
 	// The master announces these two events in advance, and package lifecycle notes them. They are independent of
 	// each other and of Stopping. For example, the scheduler may stop a task whose drain was announced, and the

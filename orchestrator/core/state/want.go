@@ -36,6 +36,8 @@ type Want struct {
 	WithData  bool  // for WantRoom: a transfer will bring the volumes, so their present agent does not matter
 	// Stalled is for WantRoom: only sick agents suit the task, so the slot uses no offer, and its wait for capacity has not begun.
 	Stalled bool
+	// Spares is for WantSurge: the new task may fit in Old's place, but Old stays, because it is the service's only ready task.
+	Spares bool
 	// Learned is set if Size is what a borrower is expected to use, so that only an agent that measures usage suits it. It is set
 	// only during a search.
 	Learned bool

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/readiness"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/placement"
@@ -204,6 +205,9 @@ func unplacedText(slots []*state.Slot, why placement.Explanation) string {
 	case slots[0].Want.Move:
 		return replicas + " can't be moved: " + why.Text
 	}
+	if slots[0].Want.Spares {
+		why.Text += "; the only ready replica keeps running; `deploy.update_config.order: stop-first` frees its capacity, with an outage"
+	}
 	return replicas + " can't be placed: " + why.Text
 }
 
@@ -230,7 +234,7 @@ func (f *findings) explainUnreadyTask(s *state.Service) Message {
 		return say("task on %s is frozen, because it was filling the disk: free some disk space, or set x-mezzo.disk", t.Host)
 	case t.Defect != "":
 		return Message{Text: "task on " + t.Host + " " + t.Defect, Reason: closedSiteReason(t)}
-	case t.Runs() && t.Unopened != "" && !t.IsUnhealthy():
+	case t.Runs() && t.WhyNotReady().IsPort():
 		return Message{Text: unopenedText(t), Reason: closedSiteReason(t)}
 	case t.Runs() && t.AwaitsRoutes():
 		return say("task on %s waits until the agents' proxies have its host names", t.Host)
@@ -331,14 +335,14 @@ func checkText(t *state.Task) string {
 
 // unopenedText explains why a task that has no failing check is not ready.
 func unopenedText(t *state.Task) string {
-	switch {
-	case awaitsRoute(t):
+	switch why := t.WhyNotReady(); {
+	case why == readiness.Unrouted:
 		return "task on " + t.Host + " listens, and waits until the agents' proxies have its address"
-	case t.PortReason == reasons.ServerError:
+	case why == readiness.ServerError:
 		return "task on " + t.Host + " gets no traffic yet: " + ServerErrorText(t)
 	case t.HasBeenReady() && t.NotListening != "":
 		return "task on " + t.Host + " refuses connections: " + t.NotListening
-	case t.PortReason == reasons.ListensElsewhere:
+	case why == readiness.ListensElsewhere:
 		return "task on " + t.Host + " gets no traffic yet: " + t.NotListening + ReadyPortsAdvice(t)
 	}
 	text := "task on " + t.Host + " does not listen on port " + strings.ReplaceAll(string(t.Unopened), ",", ", ") + " yet"
@@ -354,16 +358,10 @@ func ServerErrorText(t *state.Task) string {
 		"see `mezzo logs`, or add a health check if that is intended"
 }
 
-// awaitsRoute reports whether a task listens on the ports that it awaits. An agent reports the ports of host names as awaited until
-// all agents have the route.
-func awaitsRoute(t *state.Task) bool {
-	return t.NotListening == "" && t.Unopened.Without(t.Listening) == ""
-}
-
 // closedSiteReason returns the code for a task whose host name leads to a closed port, or "" if a slow start may explain that.
 func closedSiteReason(t *state.Task) reasons.Code {
 	isStarting := !t.HasBeenReady() && t.Store().Now.Sub(t.Running) < max(listenTime, 2*t.Service().SlowestStart)
-	if !t.LacksSitePort() || awaitsRoute(t) || isStarting {
+	if !t.LacksSitePort() || t.WhyNotReady() == readiness.Unrouted || isStarting {
 		return ""
 	}
 	return cmp.Or(t.PortReason, reasons.NotListening)

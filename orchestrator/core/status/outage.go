@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"mezzo/api/mezzo/reasons"
+	"mezzo/api/mezzo/readiness"
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/edits"
 	"mezzo/orchestrator/core/state"
@@ -87,16 +87,16 @@ func lastEnded(s *state.Service, selected func(*state.Slot) bool) (last *state.T
 // unreadyText says why a task that runs is not ready.
 func unreadyText(t *state.Task) string {
 	text := "its task on " + t.Host
-	switch {
-	case t.CheckMissing:
+	switch why := t.WhyNotReady(); {
+	case why == readiness.CheckMissing:
 		return text + " lacks the program of its health check"
-	case t.Frozen:
+	case why == readiness.Frozen:
 		return text + " is frozen, because it was filling the disk"
-	case t.PortReason == reasons.ServerError:
+	case why == readiness.ServerError:
 		return text + " is not ready, because " + t.NotListening
-	case t.Unopened != "":
+	case why.IsPort():
 		return text + " does not listen on port " + string(t.Unopened)
-	case t.IsUnhealthy():
+	case why == readiness.Unhealthy:
 		return text + " does not pass its health check"
 	}
 	return text + " is not ready"

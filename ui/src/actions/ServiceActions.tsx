@@ -157,7 +157,8 @@ function Planned({ subject, me, label, command, words, name, flags, onClose, chi
   );
   const changes = data?.changes?.filter((change) => change.action !== "unchanged") ?? [];
   const ready = changes.length > 0 && !pending && !data?.questions?.length;
-  const run = data && ready ? () => post("services/command", { ...body, if_revision: data.revision }) : undefined;
+  const agreed = data && { ...body, if_revision: data.revision, stop_first: data.stop_first };
+  const run = agreed && ready ? () => post("services/command", agreed) : undefined;
   // The user's shell may have chosen another team, unless there is only one.
   const team = me.teams.length === 1 && me.team === subject.scope.team ? undefined : subject.scope.team;
   const line = commandLine(words, [name], { ...flags, team });
