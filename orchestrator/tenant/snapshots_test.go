@@ -244,7 +244,7 @@ func TestSnapshotCommandsAwaitAgents(t *testing.T) {
 func TestDefaultSnapshotsAwaitTheUpgrade(t *testing.T) {
 	one := newShop(t)
 	one.core, _ = core.New(state.Config{}, nil)
-	for _, master := range []Master{mixedMaster{}, idleMaster{}} {
+	for _, master := range []testMaster{mixedMaster{}, idleMaster{}} {
 		useMaster(one.set, master)
 		one.observe()
 		if got := one.core.Snapshots(time.Now()).DefaultEnabled(); got != master.IsCurrent() {
