@@ -271,7 +271,7 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"An account that has left or is locked gets nothing, so nobody may hear of a team's next outage.",
 		"Follow the message. `mezzo team webhooks` shows which webhooks have stopped."},
 	"repository.key": {
-		"If all masters are lost, nobody can read a snapshot, nor a scheduled backup of the masters.",
+		"If all masters are lost, nobody can read a snapshot, nor a backup of the masters.",
 		"As an admin, run `mezzo admin repository key --all`, and keep its output outside the cluster, such as in a password manager."},
 	"repository.backup": {
 		"If all masters are lost, so are the changes of services, accounts and secrets since the last backup that survives.",

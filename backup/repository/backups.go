@@ -1,6 +1,6 @@
 package repository
 
-// This file stores a backup of the masters on a schedule. Each is one file, encrypted with the cluster's key as the passphrase
+// This file stores the backups of the masters that schedule.go asks for. Each is one file, encrypted with the cluster's key as the passphrase
 // of age, so `mezzo admin backup restore` reads it as it is. The masters delete only files that they have a record of. So a new, empty
 // cluster with the same bucket never displaces the backups of a lost one.
 
@@ -21,14 +21,13 @@ import (
 	"github.com/kopia/kopia/repo/blob"
 
 	"mezzo/api/errs"
-	v1 "mezzo/api/mesos/v1"
 	backupapi "mezzo/api/mezzo/backup"
 	api "mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/volumes"
 	repoclient "mezzo/client/repository"
 	"mezzo/internal/liveness"
-	"mezzo/internal/pause"
 	"mezzo/internal/supervise"
+	"mezzo/replog/state"
 )
 
 // Agent is a connected agent, which can store a backup.
@@ -48,59 +47,21 @@ type Masters interface {
 	// Count returns the number of masters.
 	Count() int
 	Agents() ([]Agent, error)
+	// IsCurrent reports whether all machines run this release.
+	IsCurrent() bool
+	// Essentials returns what people have set up, and would miss in an older backup: the variables whose content counts, and those
+	// of which only the existence counts. None of them changes while the cluster only runs its tasks.
+	Essentials() (contents, names []state.Variable)
 }
 
 const (
-	// workFactor makes scrypt cheap. The passphrase has 256 random bits, and the default would take 256 MiB.
-	workFactor = 10
 	// agentsToTry bounds the attempts of one backup.
 	agentsToTry = 3
 	// maxUndeleted bounds the records of expired backups whose store does not answer.
 	maxUndeleted = 50
 	// maxFailed bounds the records of failed backups in one store. In an outage, only the first attempts can have left a file.
 	maxFailed = 10
-	// patience is how long the agent with the newest backup may be away before another one gets a backup. A restart takes less.
-	patience = time.Minute
 )
-
-// Run takes the scheduled backups, until the master's term ends with ctx.
-func (s *Server) Run(ctx context.Context, _ *v1.MasterInfo) error {
-	s.seal(ctx)
-	if s.deps.Masters.Paused() { // the operator may still want an older backup. The end of the pause begins a new term.
-		return nil
-	}
-	var missed time.Time // since when the agent with the newest backup is away; zero if it is not
-	for failures := 0; ctx.Err() == nil; {
-		v := s.deps.Ensemble.State().Get(s.deps.Variable)
-		all, _, err := s.decode(v)
-		if err != nil {
-			s.deps.Log.Error("no snapshot or scheduled backup is possible", "err", err)
-			return nil
-		}
-		if !s.agentOfBackupIsAway(all) {
-			missed = time.Time{}
-		} else if missed.IsZero() {
-			missed = time.Now()
-		}
-		if wait := all.untilBackup(time.Now(), failures, missed); wait > 0 {
-			look := time.Minute // the clock may jump, and an agent may leave
-			if !missed.IsZero() {
-				look = time.Second // the agent may return
-			}
-			waiting, cancel := context.WithTimeout(ctx, min(wait, look))
-			_, _ = s.deps.Ensemble.State().Next(waiting, v.Name(), v.Version())
-			cancel()
-			continue
-		}
-		if s.backUpAndRecord(ctx) {
-			failures = 0
-		} else {
-			failures++
-		}
-		_ = pause.For(ctx, time.Second) // in case not even the failure was saved
-	}
-	return nil
-}
 
 // seal encrypts settings from before the cluster had certificates.
 func (s *Server) seal(ctx context.Context) {
@@ -108,42 +69,6 @@ func (s *Server) seal(ctx context.Context) {
 	if _, sealed, err := s.decode(v); err == nil && !sealed && v.Version() != 0 && s.deps.SealKey != nil {
 		_, _ = s.update(ctx, func(*settings) error { return nil }) // the next leader tries again
 	}
-}
-
-// agentOfBackupIsAway reports whether the newest good backup is on an agent that is not connected.
-func (s *Server) agentOfBackupIsAway(all *settings) bool {
-	good := all.good()
-	if len(good) == 0 || good[0].Store.S3 != "" {
-		return false
-	}
-	agents, _ := s.deps.Masters.Agents() // after an error, the agent counts as away
-	return !slices.ContainsFunc(agents, func(a Agent) bool { return isAt(a, good[0].Store) })
-}
-
-// untilBackup returns how long the next backup has to wait, after some failures in a row. missed is the time at which the
-// newest backup became unreachable, or zero.
-func (s *settings) untilBackup(now time.Time, failures int, missed time.Time) time.Duration {
-	good := s.good()
-	switch {
-	case s.every() == 0:
-		return maxEvery
-	case s.Error != "":
-		return untilAfter(now, s.Failed, min(s.every(), 10*time.Second<<min(failures, 8)))
-	case len(good) == 0, good[0].Store.S3 != s.Current, good[0].Key != api.Fingerprint(s.Keys[0].Text):
-		return 0
-	case !missed.IsZero(): // Even a backup that is due waits, because a new leader has no agents at first.
-		return untilAfter(now, missed, patience)
-	}
-	return untilAfter(now, good[0].Taken, s.every())
-}
-
-// untilAfter returns how long it takes until d has passed since an event. An event far in the future comes from a wrong
-// clock, so the result is 0.
-func untilAfter(now, event time.Time, d time.Duration) time.Duration {
-	if event.After(now.Add(d)) {
-		return 0
-	}
-	return event.Add(d).Sub(now)
 }
 
 // backUpAndRecord stores a backup, saves the result, and deletes expired backups. It reports whether it has stored one.
@@ -175,7 +100,7 @@ func (s *Server) backUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, a := range preferred(agents, all.good()) {
+	for _, a := range preferred(s.candidates(all, agents), all.good()) {
 		failure := s.backUpTo(ctx, a)
 		if failure == nil {
 			return nil
@@ -217,12 +142,13 @@ func (s *Server) openBackups(all *settings, at Agent) (*repoclient.Storage, erro
 
 // backUpTo stores a backup on an agent, or in the bucket that at.Store names, and reads it back.
 func (s *Server) backUpTo(ctx context.Context, at Agent) error {
-	b := backup{Store: at.Store, Taken: time.Now().UTC(), Exposed: at.BesideLeader && s.deps.Masters.Count() == 1}
-	b.Name = b.Taken.Format("20060102T150405Z") + "-" + strings.ToLower(rand.Text()[:4]) + ".backup"
+	b := backup{Store: at.Store, Taken: time.Now().UTC(), Exposed: s.isExposed(at)}
+	b.Name = b.Taken.Format(api.BackupTime) + "-" + strings.ToLower(rand.Text()[:4]) + ".backup"
 	all, err := s.update(ctx, func(all *settings) error {
 		all.ensureKey(false /* forMove */)
 		b.Key = api.Fingerprint(all.Keys[0].Text)
-		all.Backups = append(all.Backups, b)
+		b.Early, b.Digest = all.isEarly(b.Taken), s.digest(all)
+		all.Backups, all.Due = append(all.Backups, b), false
 		return nil
 	})
 	if err != nil {
@@ -273,15 +199,15 @@ func discard(ctx context.Context, place *repoclient.Storage, name string) bool {
 // store writes an encrypted backup, checks it, and returns its size. The size is 0 after an error.
 func (s *Server) store(ctx context.Context, place *repoclient.Storage, name, key string) (int64, error) {
 	from, to := io.Pipe()
-	written, sum := make(chan error, 1), sha256.New()
+	written, sum, pipe := make(chan error, 1), sha256.New(), &watchedWriter{Writer: to}
 	supervise.Go(ctx, func() {
-		err := supervise.Catch(ctx, func() error { return s.encrypt(ctx, io.MultiWriter(to, sum), key) })
+		err := supervise.Catch(ctx, func() error { return s.encrypt(ctx, io.MultiWriter(pipe, sum), key) })
 		written <- err
 		to.CloseWithError(err)
 	})
 	err := place.PutStream(ctx, name, from)
 	from.Close()
-	if own := <-written; own != nil && !errors.Is(own, io.ErrClosedPipe) { // the store is not to blame
+	if own := <-written; own != nil && (!pipe.failed || err == nil) { // the store is not to blame
 		err = own
 	}
 	if err != nil {
@@ -290,12 +216,25 @@ func (s *Server) store(ctx context.Context, place *repoclient.Storage, name, key
 	return check(ctx, place, name, key, sum.Sum(nil))
 }
 
+// watchedWriter records whether a write has failed. The error of the whole backup can't tell that, because age keeps only the text
+// of its cause.
+type watchedWriter struct {
+	io.Writer
+	failed bool
+}
+
+func (w *watchedWriter) Write(p []byte) (int, error) {
+	n, err := w.Writer.Write(p)
+	w.failed = w.failed || err != nil
+	return n, err
+}
+
 func (s *Server) encrypt(ctx context.Context, w io.Writer, key string) error {
 	recipient, err := age.NewScryptRecipient(key)
 	if err != nil {
 		return err
 	}
-	recipient.SetWorkFactor(workFactor)
+	recipient.SetWorkFactor(api.WorkFactor)
 	encrypted, err := age.Encrypt(w, recipient)
 	if err == nil {
 		err = s.deps.Masters.WriteBackup(ctx, encrypted)
@@ -313,7 +252,7 @@ func check(ctx context.Context, place *repoclient.Storage, name, key string, sum
 	if err != nil {
 		return 0, err
 	}
-	identity.SetMaxWorkFactor(workFactor) // a hostile store could otherwise ask for gigabytes
+	identity.SetMaxWorkFactor(api.WorkFactor) // a hostile store could otherwise ask for gigabytes
 	body, err := place.GetStream(ctx, name)
 	if err == nil {
 		defer body.Close()
@@ -336,15 +275,21 @@ func check(ctx context.Context, place *repoclient.Storage, name, key string, sum
 	return max(m.Length, 1), nil
 }
 
-// expired returns the backups that have failed, or are older than the oldest good backup to keep.
+// expired returns the backups that have failed, the early ones that a newer one replaces, and those older than the oldest good
+// backup to keep. It spares the newest backup that would survive the only master's machine.
 func (s *settings) expired() (all []backup) {
 	good, first := s.good(), 0
+	isReplaced := func(b backup) bool { return b.Early && b.Bytes > 0 && b != good[0] }
 	// Until there are enough good backups, unchecked backups stay too: the cluster may have been restored from one.
-	if keep := cmp.Or(s.Schedule.Keep, api.DefaultKeep); len(good) >= keep {
-		first = slices.Index(s.Backups, good[keep-1])
+	if kept, keep := slices.DeleteFunc(s.good(), isReplaced), s.schedule().Keep; len(kept) >= keep {
+		first = slices.Index(s.Backups, kept[keep-1])
 	}
+	safe := slices.IndexFunc(good, func(b backup) bool { return !b.Exposed })
 	for i, b := range s.Backups {
-		if i < first || b.Failed {
+		if safe >= 0 && b == good[safe] {
+			continue
+		}
+		if i < first || b.Failed || isReplaced(b) {
 			all = append(all, b)
 		}
 	}

@@ -8,7 +8,9 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -26,7 +28,7 @@ import (
 
 // soleMaster is a cluster of one master, which leads.
 type soleMaster struct {
-	Masters
+	*testCluster
 	state *state.State
 	term  *state.Term
 }
@@ -46,6 +48,7 @@ type backupSite struct {
 	// substitute, unless nil, has the name of the backup that the bucket returns in place of any other.
 	substitute     atomic.Pointer[string]
 	refusesDeletes atomic.Bool
+	front          *httptest.Server // the bucket's endpoint
 }
 
 func must[T any](value T, err error) T {
@@ -59,7 +62,7 @@ func newBackupSite(t *testing.T) *backupSite {
 	quiet := slog.New(slog.DiscardHandler)
 	log := must(replog.Open(replog.Config{Dir: t.TempDir(), Addr: "127.0.0.1:5050", Bootstrap: true},
 		replog.Deps{Log: quiet, Fatal: func(err error) { t.Error(err) }}))
-	m := soleMaster{state: state.Open(log, state.Config{})}
+	m := soleMaster{testCluster: &testCluster{}, state: state.Open(log, state.Config{})}
 	t.Cleanup(func() {
 		m.state.Close()
 		log.Close()
@@ -78,6 +81,7 @@ func newBackupSite(t *testing.T) *backupSite {
 		healthy.ServeHTTP(w, r)
 	}))
 	t.Cleanup(front.Close)
+	site.front = front
 	b := bucket("s3://"+s3.Bucket, front.URL)
 	b.Region = "here"
 	must(site.update(t.Context(), func(all *settings) error { return change(all, api.Change{Set: b}) }))
@@ -130,5 +134,38 @@ func TestFailedBackupIsDeletedLater(t *testing.T) {
 	}
 	if stored, recorded := s.files(); len(stored) != 2 || !slices.Equal(stored, recorded) {
 		t.Errorf("the bucket has %v, and the records have %v; want the two good backups", stored, recorded)
+	}
+}
+
+// TestFailedBackupNamesTheStore checks that an error before the first byte is the store's, and not that of the closed pipe.
+func TestFailedBackupNamesTheStore(t *testing.T) {
+	s := newBackupSite(t)
+	all := must(s.read())
+	place := must(s.openBackups(all, Agent{Store: all.Backups[0].Store}))
+	defer place.Close(t.Context())
+	s.front.Close()
+	_, err := s.store(t.Context(), place, "next.backup", all.Keys[0].Text)
+	if err == nil || !strings.Contains(err.Error(), s.front.Listener.Addr().String()) {
+		t.Errorf("got %v, want an error that names the server", err)
+	}
+}
+
+// TestFirstKey checks that the key of `mezzo init` becomes the cluster's key even if a request comes first, and leaves the disk.
+func TestFirstKey(t *testing.T) {
+	s, first := newBackupSite(t), strings.Repeat("5a", api.KeyBytes)
+	s.deps.Variable, s.deps.FirstKeyFile = "of a new cluster", filepath.Join(t.TempDir(), api.FirstKeyFile)
+	if err := os.WriteFile(s.deps.FirstKeyFile, []byte(first+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	must(s.update(t.Context(), func(all *settings) error {
+		all.ensureKey(false /* forMove */)
+		return nil
+	}))
+	s.saveFirstKey(t.Context())
+	if keys := must(s.read()).Keys; len(keys) != 1 || keys[0].Text != first || !s.Status().HasWarning(api.KeyWarning) {
+		t.Errorf("the keys are %v, with the warnings %v", keys, s.Status().Warnings)
+	}
+	if _, err := os.Stat(s.deps.FirstKeyFile); err == nil {
+		t.Error("the file still exists")
 	}
 }

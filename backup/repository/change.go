@@ -82,9 +82,10 @@ func (s *settings) apply(c api.Change, now time.Time) (what string, err error) {
 	}
 	s.Schedule = api.Schedule{EverySeconds: c.Backups.EverySeconds, Keep: cmp.Or(c.Backups.Keep, s.Schedule.Keep, api.DefaultKeep)}
 	if s.Schedule.EverySeconds == 0 {
-		s.Error = ""
+		s.Error, s.Due = "", false
 		return "switched the scheduled backups of the masters off", nil
 	}
+	s.Due = true
 	return fmt.Sprintf("scheduled a backup of the masters every %v, of which %d are kept", s.every(), s.Schedule.Keep), nil
 }
 

@@ -43,6 +43,10 @@ type Deps struct {
 	Ensemble Ensemble
 	Variable string // the name of the settings in the log; only masters may have access to it
 	Masters  Masters
+	// FirstKeyFile is the path of api.FirstKeyFile, which need not exist.
+	FirstKeyFile string
+	// IsLocal is api.Status.Local.
+	IsLocal bool
 	// Guard returns the master's guard. The Server calls it only while it serves a request.
 	Guard func() *guard.Guard
 	// Machines and SealKey are nil without certificates.
@@ -53,7 +57,8 @@ type Deps struct {
 // Server has the settings and the keys. It is safe for concurrent use.
 type Server struct {
 	deps  Deps
-	cache atomic.Pointer[decoded] // the last result of read
+	cache atomic.Pointer[decoded]   // the last result of read
+	seen  atomic.Pointer[situation] // what Run has found last; nil outside its loop
 }
 
 // New returns a Server. The master must call Run in each term.

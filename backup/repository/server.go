@@ -68,7 +68,7 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	st := all.status(time.Now(), s.agentOfBackupIsAway(all))
+	st := all.status(time.Now(), s.survey(all))
 	if !s.deps.Guard().Policy().Allows(guard.Caller(r.Context()), access.Need{Action: access.ViewFlags}) {
 		st = forMembers(st)
 	}
@@ -100,7 +100,7 @@ func (s *Server) serveChange(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	s.deps.Guard().AuditChange(r, what)
-	return httpserve.JSON(w, r, all.status(time.Now(), s.agentOfBackupIsAway(all)))
+	return httpserve.JSON(w, r, all.status(time.Now(), s.survey(all)))
 }
 
 func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) error {

@@ -21,7 +21,9 @@ type settings struct {
 	Buckets []api.Setting `json:"buckets,omitempty"` // each URL once
 	Current string        `json:"current,omitempty"` // the URL of one of Buckets, or empty
 
+	// Schedule is zero until an admin chooses one. A schedule that is switched off has only Keep. Use the method schedule.
 	Schedule  api.Schedule `json:"schedule,omitzero"`
+	Due       bool         `json:"due,omitempty"`      // an admin has set the schedule, and no backup has begun since
 	Scheduled time.Time    `json:"scheduled,omitzero"` // when the schedule was switched on
 	Backups   []backup     `json:"backups,omitempty"`  // the oldest first
 	Error     string       `json:"error,omitempty"`    // of the last backup
@@ -32,7 +34,7 @@ type settings struct {
 type key struct {
 	Text string    `json:"text"`
 	Kept time.Time `json:"kept,omitzero"` // see api.KeyStatus
-	// MovesOnly says that only moves have used the key. They leave nothing that needs it, so nobody has to keep it yet.
+	// MovesOnly says that nothing but moves has used the key. They leave nothing that needs it, so nobody has to keep it after an import.
 	MovesOnly bool `json:"moves_only,omitempty"`
 }
 
@@ -47,6 +49,10 @@ type backup struct {
 	Failed bool `json:"failed,omitempty"`
 	// Exposed says that the file is on the machine of the only master.
 	Exposed bool `json:"exposed,omitempty"`
+	// Early says that the backup was taken before the schedule's time. The next backup replaces it.
+	Early bool `json:"early,omitempty"`
+	// Digest is the result of Server.digest just before the backup was taken.
+	Digest string `json:"digest,omitempty"`
 }
 
 // ensureKey creates the cluster's key, unless there is one. It clears the key's MovesOnly unless forMove is set.
@@ -144,6 +150,9 @@ func (s *Server) update(ctx context.Context, change func(*settings) error) (*set
 			return nil, errNotLeading
 		}
 		all, _, err := s.decode(v)
+		if err == nil {
+			err = s.addFirstKey(all)
+		}
 		if err == nil {
 			err = change(all)
 		}

@@ -70,14 +70,13 @@ func TestKeys(t *testing.T) {
 	var s settings
 	expect := func(when, want string) {
 		t.Helper()
-		w := s.status(noon, false /* away */).Warnings
+		w := s.status(noon, situation{}).Warnings
 		if want == "" && len(w) > 0 || want != "" && (len(w) != 1 || !strings.Contains(w[0].Fix, want)) {
 			t.Errorf("%s: the warnings are %v, want %q", when, w, want)
 		}
 	}
-	expect("before any use", "")
+	expect("before any use", "`mezzo admin repository key`")
 	s.ensureKey(true /* forMove */)
-	expect("after a move", "")
 	first := s.reveal(api.KeyRequest{Team: "shop"})
 	expect("a team's key is not enough", "`mezzo admin repository key`")
 	kept := strings.Repeat("5a", api.KeyBytes)
@@ -156,10 +155,10 @@ func TestScheduleAndRetention(t *testing.T) {
 		for _, b := range s.expired() {
 			names += b.Name
 		}
-		for _, w := range s.backupWarnings(now, !missed.IsZero()) {
+		for _, w := range s.backupWarnings(now, situation{away: !missed.IsZero()}) {
 			warned += w.String()
 		}
-		got := max(0, s.untilBackup(now, 0, missed))
+		got := max(0, s.untilBackup(now, &watch{missed: missed}))
 		if got != wait || names != expired || !strings.Contains(warned, warning) || warning == "" && warned != "" {
 			t.Errorf("got %v, %q, %q; want %v, %q, %q", got, names, warned, wait, expired, warning)
 		}
@@ -186,18 +185,10 @@ func TestScheduleAndRetention(t *testing.T) {
 	expect(at(5), 10*time.Second, "abc", "the bucket is full")
 }
 
-// connected is a cluster with these agents.
-type connected struct {
-	Masters
-	agents []Agent
-}
-
-func (c connected) Agents() ([]Agent, error) { return c.agents, nil }
-
 func TestAgentOfBackupIsMissed(t *testing.T) {
-	s := Server{deps: Deps{Masters: connected{agents: []Agent{{Store: volumes.Store{Agent: "id-a", Host: "a"}}}}}}
+	s := Server{deps: Deps{Masters: &testCluster{agents: []Agent{{Store: volumes.Store{Agent: "id-a", Host: "a"}}}}}}
 	for store, want := range map[volumes.Store]bool{{Agent: "id-a"}: false, {Agent: "id-b", Host: "b"}: true, {S3: "s3://x"}: false} {
-		if got := s.agentOfBackupIsAway(&settings{Backups: []backup{{Store: store, Bytes: 1}}}); got != want {
+		if got := s.survey(&settings{Backups: []backup{{Store: store, Bytes: 1}}}).away; got != want {
 			t.Errorf("%v is away: %t, want %t", store, got, want)
 		}
 	}

@@ -1,6 +1,7 @@
 package repository
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -9,7 +10,15 @@ import (
 	"mezzo/api/readable"
 )
 
-func (s *settings) every() time.Duration { return time.Duration(s.Schedule.EverySeconds) * time.Second }
+// Status returns the settings with their warnings, or nil if they can't be read. It is cheap, because it uses what the
+// schedule has found out about the agents a few seconds ago.
+func (s *Server) Status() *api.Status {
+	all, err := s.read()
+	if err != nil {
+		return nil // Run reports it
+	}
+	return new(all.status(time.Now(), *cmp.Or(s.seen.Load(), &situation{isLocal: s.deps.IsLocal})))
+}
 
 // good returns the backups that were read back, the newest first.
 func (s *settings) good() (all []backup) {
@@ -29,9 +38,11 @@ func (b backup) where() string {
 	return fmt.Sprintf("%s:WORK_DIR/repositories/%s/%s.f", b.Store.Host, api.Masters, b.Name)
 }
 
-// status describes the settings. away says that the newest backup is out of reach.
-func (s *settings) status(now time.Time, away bool) api.Status {
-	st := api.Status{Backups: &api.Backups{Schedule: s.Schedule, Error: s.Error, Failed: s.Failed}}
+// status describes the settings.
+func (s *settings) status(now time.Time, x situation) api.Status {
+	st := api.Status{Local: x.isLocal, Backups: &api.Backups{
+		Schedule: s.schedule(), Default: s.isDefault(), Waiting: string(x.obstacle), Error: s.Error, Failed: s.Failed,
+	}}
 	for _, b := range s.Buckets {
 		shown := api.Bucket{URL: b.URL, Endpoint: b.Endpoint, Region: b.Region}
 		if b.URL == s.Current {
@@ -46,13 +57,15 @@ func (s *settings) status(now time.Time, away bool) api.Status {
 	for _, b := range s.good() {
 		st.Backups.Stored = append(st.Backups.Stored, api.Backup{Taken: b.Taken, Bytes: b.Bytes, Where: b.where(), Key: b.Key})
 	}
-	st.Warnings = append(s.keyWarnings(), s.backupWarnings(now, away)...)
+	if !x.isLocal || s.Current != "" || s.Schedule.EverySeconds > 0 { // otherwise all copies are in one work_dir with the key
+		st.Warnings = append(s.keyWarnings(), s.backupWarnings(now, x)...)
+	}
 	return st
 }
 
 func (s *settings) keyWarnings() []api.Warning {
 	switch i := slices.IndexFunc(s.Keys, func(k key) bool { return k.Kept.IsZero() && !k.MovesOnly }); {
-	case i == 0, (len(s.Keys) == 0 || s.Keys[0].Kept.IsZero()) && (s.Current != "" || s.every() > 0):
+	case len(s.Keys) == 0 || s.Keys[0].Kept.IsZero():
 		return []api.Warning{api.KeyNotKept()}
 	case i > 0:
 		return []api.Warning{{
@@ -64,7 +77,9 @@ func (s *settings) keyWarnings() []api.Warning {
 	return nil
 }
 
-func (s *settings) backupWarnings(now time.Time, away bool) []api.Warning {
+const addMachine = "an admin can add a machine with the line that `sudo mezzo token` prints, or use S3 with `mezzo admin repository set`"
+
+func (s *settings) backupWarnings(now time.Time, x situation) []api.Warning {
 	good, since, last := s.good(), s.Scheduled, "they have none"
 	if len(good) > 0 {
 		last = fmt.Sprintf("the last good one is %s old", readable.Age(now, good[0].Taken))
@@ -72,19 +87,26 @@ func (s *settings) backupWarnings(now time.Time, away bool) []api.Warning {
 	}
 	w := api.Warning{Kind: api.BackupWarning}
 	switch {
-	case s.every() == 0:
+	case s.every() == 0, x.obstacle == upgrading:
 		return nil
+	case x.obstacle == oneMachine && len(good) == 0:
+		w.Kind, w.Message = api.OneMachineWarning, "the cluster has only one machine, so its volumes and the masters' state would be lost with it"
+		w.Fix = addMachine
+	case x.obstacle != "":
+		w.Message, w.Fix = "the masters can't take a backup, because "+string(x.obstacle)+", and "+last, addMachine
 	case s.Error != "":
 		w.Message, w.Fix = "the backup of the masters has failed, and "+last, s.Error
+	case since.IsZero(): // the first backup of the default schedule is in progress
+		return nil
 	case min(now.Sub(since), now.Sub(s.Scheduled)) > 2*s.every()+time.Minute:
 		w.Message = "the backup of the masters is overdue, and " + last
 		w.Fix = "an admin can check `mezzo admin backup status`, and the leader's log"
-	case away:
+	case x.away:
 		w.Message = "the newest backup of the masters is on " + good[0].Store.Host + ", which does not answer"
 		w.Fix = "start that agent, or wait two minutes for the next backup, which goes to another one"
 	case len(good) > 0 && good[0].Exposed:
 		w.Message = "the backup of the masters is on " + good[0].Store.Host + ", the machine of the only master"
-		w.Fix = "an admin can add an agent on another machine, or use S3 with `mezzo admin repository set`"
+		w.Fix = addMachine
 	default:
 		return nil
 	}
@@ -93,7 +115,7 @@ func (s *settings) backupWarnings(now time.Time, away bool) []api.Warning {
 
 // forMembers returns a status without what concerns only the operators.
 func forMembers(st api.Status) api.Status {
-	public := api.Status{Keys: st.Keys}
+	public := api.Status{Keys: st.Keys, Local: st.Local}
 	if st.Bucket != nil {
 		public.Bucket = &api.Bucket{URL: st.Bucket.URL}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/repository"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/lockedfile"
@@ -40,11 +41,11 @@ func BackupCommand(d cmdutil.Deps, restore Restorer) *cobra.Command {
 		Use:   "backup",
 		Short: "Back up the masters, or restore them",
 		Long: `Back up the masters' state, and restore it after all masters are lost. Tasks keep running
-through both. A backup does not have the data of volumes: see mezzo volumes protect.
-mezzo admin repository backups takes backups on a schedule.`,
+through both. A backup does not have the data of volumes: see mezzo volumes snapshots.
+The masters also back themselves up; mezzo admin repository show lists those backups.`,
 		Example: `  mezzo admin backup create mezzo.backup
-  sudo mezzo admin backup restore mezzo.backup     # on a new master, before it starts
-  sudo mezzo admin backup resume                   # once it runs`,
+  sudo mezzo admin backup restore mezzo.backup --passphrase-file=mezzo.key   # on a new master, before it starts
+  sudo mezzo admin backup resume                                             # once it runs`,
 	}, backupCreateCommand(d), backupVerifyCommand(d), backupRestoreCommand(d, restore), backupStatusCommand(d), backupResumeCommand(d))
 }
 
@@ -56,13 +57,24 @@ func backupCreateCommand(d cmdutil.Deps) *cobra.Command {
 		Long: `Write a backup of the masters: agents, frameworks, quota, services, accounts, secrets, uploads and the
 cluster's keys. The file appears when it is complete and checked. FILE may be -.
 
-Anyone who can read the backup controls the cluster, so encrypt it.`,
-		Example: "  mezzo admin backup create mezzo.backup --passphrase-file=passphrase\n" +
+Anyone who can read the backup controls the cluster, so it is encrypted with the recovery key, unless a
+flag says otherwise. An admin must have exported that key with mezzo admin repository key.`,
+		Example: "  mezzo admin backup create mezzo.backup\n" +
 			"  mezzo admin backup create mezzo.backup --recipient=age1…",
 		Args: cmdutil.ArgCount(missingBackup, 1, 1),
 	}
 	lock.AddWriteFlags(cmd)
+	unencrypted := cmd.Flags().Bool("unencrypted", false, "write the cluster's keys and secrets in clear text")
+	cmd.MarkFlagsMutuallyExclusive("unencrypted", "passphrase-file", "recipient")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
+		var key string
+		if !lock.Encrypts() && !*unencrypted {
+			var err error
+			if key, err = exportedKey(ctx, op); err != nil {
+				return fmt.Errorf("no backup was written: %w", err)
+			}
+			lock.UseKey(key)
+		}
 		var contents *backup.Contents
 		err := lock.Write(d, args[0], func(w io.Writer) error {
 			return streamFromLeader(ctx, op, backup.Path, func(body io.Reader) (err error) {
@@ -73,8 +85,8 @@ Anyone who can read the backup controls the cluster, so encrypt it.`,
 		if err != nil {
 			return fmt.Errorf("no backup was written: %w", err)
 		}
-		if !lock.Encrypts() && contents.Authority != "" {
-			op.Progress("the backup has the cluster's keys, and is not encrypted; --passphrase-file or --recipient encrypts it")
+		if key != "" {
+			op.Progress("the backup is encrypted with the recovery key, whose fingerprint is %s", repository.Fingerprint(key))
 		}
 		out := d.Stdout
 		if args[0] == "-" {
@@ -82,6 +94,26 @@ Anyone who can read the backup controls the cluster, so encrypt it.`,
 		}
 		return printManifest(out, o, contents.Manifest)
 	})
+}
+
+// exportedKey returns the recovery key. It fails unless an admin has exported that key, because the backup could otherwise not be
+// opened once the masters are lost.
+func exportedKey(ctx context.Context, op *cmdutil.Operator) (string, error) {
+	keys, err := op.Client.RepositoryKeys(ctx, repository.KeyRequest{})
+	if err != nil {
+		return "", err
+	}
+	status, err := op.Client.Repository(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, k := range status.Keys {
+		if len(keys.Keys) > 0 && k.Fingerprint == repository.Fingerprint(keys.Keys[0]) && !k.Kept.IsZero() {
+			return keys.Keys[0], nil
+		}
+	}
+	return "", errors.New("nobody has exported the recovery key, which would encrypt it: run `mezzo admin repository key`, and keep " +
+		"the key outside the cluster; or add --passphrase-file, --recipient or --unencrypted")
 }
 
 // streamFromLeader posts to a path of the leader, and passes the answer to use. It tries again only until an answer begins.
@@ -115,21 +147,25 @@ func backupVerifyCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "verify FILE",
 		Short:   "Check a backup, and describe it",
-		Long:    "Read a whole backup and compare it with its checksums. This needs no cluster. FILE may be -.",
-		Example: "  mezzo admin backup verify mezzo.backup --passphrase-file=passphrase",
+		Long:    "Read a whole backup and compare it with its checksums. This needs no cluster. FILE may be -.\n\n" + openHelp,
+		Example: "  mezzo admin backup verify mezzo.backup --passphrase-file=mezzo.key",
 		Args:    cmdutil.ArgCount(missingBackup, 1, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := o.Check(); err != nil {
 				return err
 			}
-			f, err := lock.Open(d, args[0])
+			file, err := chooseBackup(d, args[0])
+			if err != nil {
+				return err
+			}
+			f, err := openBackup(d, &lock, file)
 			if err != nil {
 				return err
 			}
 			defer f.Close()
 			contents, err := backup.Read(f, nil)
 			if err != nil {
-				return fmt.Errorf("%s: %w", args[0], err)
+				return fmt.Errorf("%s: %w", file, err)
 			}
 			return printManifest(d.Stdout, &o, contents.Manifest)
 		},
@@ -150,9 +186,12 @@ func backupRestoreCommand(d cmdutil.Deps, restore Restorer) *cobra.Command {
 only if all masters are lost. A damaged backup is refused before anything is written.
 
 The restored master adopts the running agents and their tasks. Services launch nothing until you run
-mezzo admin backup resume. The lost masters can't return, and both join tokens are new.`,
-		Example: "  sudo mezzo admin backup restore mezzo.backup --passphrase-file=passphrase",
-		Args:    cmdutil.ArgCount(missingBackup, 1, 1),
+mezzo admin backup resume. The lost masters can't return, and both join tokens are new.
+
+` + openHelp,
+		Example: "  sudo mezzo admin backup restore mezzo.backup --passphrase-file=mezzo.key\n" +
+			"  sudo mezzo admin backup restore /var/lib/mezzo/agent/repositories/masters --passphrase-file=mezzo.key",
+		Args: cmdutil.ArgCount(missingBackup, 1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.Check(); err != nil {
 				return err
@@ -160,11 +199,15 @@ mezzo admin backup resume. The lost masters can't return, and both join tokens a
 			if args[0] == "-" {
 				return errors.New("a restore reads the backup twice: name a file")
 			}
+			file, err := chooseBackup(d, args[0])
+			if err != nil {
+				return err
+			}
 			return cmdutil.Interruptibly(cmd.Context(), d, func(ctx context.Context) error {
 				progress := func(format string, args ...any) { fmt.Fprintf(d.Stderr, "mezzo: "+format+"\n", args...) }
 				op := &cmdutil.Operator{Out: d.Stdout, Progress: progress}
 				done, err := restore(ctx, to, func() (io.ReadCloser, error) {
-					f, err := lock.Open(d, args[0])
+					f, err := openBackup(d, &lock, file)
 					return struct {
 						io.Reader
 						io.Closer
@@ -172,7 +215,7 @@ mezzo admin backup resume. The lost masters can't return, and both join tokens a
 				})
 				switch {
 				case err != nil:
-					return fmt.Errorf("restore %s: %w", args[0], err)
+					return fmt.Errorf("restore %s: %w", file, err)
 				case o.JSON():
 					return op.PrintAny(done)
 				}
@@ -191,7 +234,8 @@ mezzo admin backup resume. The lost masters can't return, and both join tokens a
 
 const afterRestore = `
 Next:
-  1. Start the master on this machine, at an address that the agents know.
+  1. Start the master on this machine: ` + "`sudo mezzo init --no-agent`" + `. If the agents don't know its address, run the
+     line that this prints on each of them.
   2. Run ` + "`sudo mezzo admin backup status`" + ` to see what has changed since the backup.
   3. Repeat your changes of accounts, rules, secrets, quota and services. Then run ` + "`sudo mezzo admin backup resume`" + `.
   4. Add further masters, each with an empty work_dir: ` + "`sudo mezzo token master`" + ` prints the command.
@@ -365,7 +409,7 @@ func printBackupStatus(op *cmdutil.Operator, o *cmdutil.Options, s backup.Status
 			return err
 		}
 	}
-	end := "\nThe pause is over. Take a new backup.\n"
+	end := "\nThe pause is over.\n"
 	if s.Paused {
 		end = "\nThe cluster is paused: services launch no task until you run `mezzo admin backup resume`.\n"
 	}

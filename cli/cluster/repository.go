@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,10 +29,11 @@ func RepositoryCommand(d cmdutil.Deps) *cobra.Command {
 		Short: "Choose where snapshots go, get their key, and back up the masters there",
 		Long: `Show where the snapshots of volumes go: to a bucket on S3, or else to other agents.
 
-All snapshots are encrypted. Keep their key outside the cluster, or they are lost with the masters.`,
+All snapshots and backups are encrypted with the recovery key. Keep it outside the cluster, or they are
+lost with the masters.`,
 		Example: `  mezzo admin repository key > mezzo.key
   mezzo admin repository set s3://backups/mezzo --endpoint=https://s3.example.com --access-key=mezzo
-  mezzo admin repository backups --every=6h`,
+  mezzo admin repository backups --every=1h`,
 		Args: cmdutil.NoArgs,
 	}
 	show := &cobra.Command{
@@ -94,7 +96,9 @@ func printRepository(d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, s
 	switch b := s.Backups; {
 	case b == nil:
 	case b.EverySeconds == 0:
-		field("Masters:", "no scheduled backups; `mezzo admin repository backups --every=6h` starts them")
+		field("Masters:", "backups are turned off; `mezzo admin repository backups --every=6h` starts them")
+	case b.Waiting != "":
+		field("Masters:", "a backup every %s, of which %d are kept; none now, because %s", shortDuration(b.EverySeconds), b.Keep, b.Waiting)
 	case len(b.Stored) == 0 && b.Error == "":
 		field("Masters:", "a backup every %s, of which %d are kept; the first is in progress", shortDuration(b.EverySeconds), b.Keep)
 	default:
@@ -205,9 +209,9 @@ can't restore or delete them until you set the bucket again.`,
 func repositoryKeyCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "key",
-		Short: "Print the key that opens all snapshots, or that of one team",
-		Long: `Print the cluster's key, which opens all snapshots and the scheduled backups of the masters. Keep it
-outside the cluster, and secret. Only admins may get it. Once it is printed, the masters stop warning.
+		Short: "Export the recovery key, which opens all backups and snapshots",
+		Long: `Print the recovery key, which opens all snapshots and the backups of the masters. Keep it outside the
+cluster, and secret. Only admins may get it. The cluster needs attention until an admin has run this.
 
 With --team, print the key of that team's snapshots, which its members may get too.
 
@@ -276,13 +280,19 @@ func confirmKeys(ctx context.Context, op *cmdutil.Operator, keys []string) error
 }
 
 func importKey(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options) error {
-	key, err := readKey(d, "", "Key")
+	text, err := readKey(d, "", "Key")
 	if err != nil {
 		return err
 	}
-	status, err := op.Client.ChangeRepository(ctx, repository.Change{Import: key})
-	if err != nil {
-		return err
+	keys := repository.SplitKeys(text)
+	if keys == nil {
+		return repository.CheckKey(text)
+	}
+	var status repository.Status
+	for _, key := range slices.Backward(keys) { // --all prints the current key first
+		if status, err = op.Client.ChangeRepository(ctx, repository.Change{Import: key}); err != nil {
+			return err
+		}
 	}
 	return printRepository(d, op, o, status)
 }
@@ -290,12 +300,13 @@ func importKey(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmd
 func repositoryBackupsCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backups",
-		Short: "Back up the masters on a schedule",
-		Long: `Store a backup of the masters on a schedule, in the bucket or else on an agent. The
-first one begins now. Each is one file, which mezzo admin backup restore opens with the cluster's key.
+		Short: "Change how often the masters back themselves up, or turn that off",
+		Long: `The masters store a backup in the bucket, or else on another machine: every 6 hours, and soon after a
+change of projects, volumes, accounts or machines. With --every, the next one begins now. Each is one
+file, which mezzo admin backup restore opens with the recovery key.
 
 mezzo admin repository show lists the backups. With --off they are kept, but no new one is taken.`,
-		Example: "  mezzo admin repository backups --every=6h\n  mezzo admin repository backups --every=24h --keep=30\n" +
+		Example: "  mezzo admin repository backups --every=1h\n  mezzo admin repository backups --every=24h --keep=30\n" +
 			"  mezzo admin repository backups --off",
 		Args: cmdutil.NoArgs,
 	}

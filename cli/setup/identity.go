@@ -193,8 +193,10 @@ func (r *run) enroll(ctx context.Context, d *daemon, dir string) error {
 	cfg := enroll.Config{Dir: dir, Names: d.names(), Masters: func() []string { return r.masters }, Log: slog.New(slog.DiscardHandler)}
 	switch {
 	case r.token == nil && d == r.master:
-		_, err := enroll.Bootstrap(cfg, time.Now())
-		return err
+		if _, err := enroll.Bootstrap(cfg, time.Now()); err != nil {
+			return err
+		}
+		return r.createRecoveryKey(dir)
 	case r.token == nil:
 		return r.master.machine.CertifyAgent(cfg, time.Now())
 	}

@@ -67,6 +67,8 @@ type Result struct {
 	Ports []string `json:"ports"`
 	// NoQuotasAt is the agent's work_dir, if its file system can't enforce disk sizes.
 	NoQuotasAt string `json:"no_quotas_at,omitempty"`
+	// RecoveryKey is the path of the file with the cluster's recovery key, if this run has created the cluster.
+	RecoveryKey string `json:"recovery_key,omitempty"`
 
 	MasterDir string `json:"-"` // the work_dir of this machine's master
 }
@@ -206,7 +208,7 @@ func (r *run) plan(ctx context.Context) error {
 			d.values["log_auto_initialize"] = "false" // the cluster has a log, which this master copies
 		case d == r.agent && r.token != nil:
 			d.values["master"] = strings.Join(r.masters, ",")
-		case d == r.agent && (!d.flags.Given("master") || d.values["master"] == r.movedFrom && r.movedFrom != ""):
+		case d == r.agent && (!d.flags.Given("master") || r.replacesMasterOf(d)):
 			d.values["master"] = Advertised(r.master.flags)
 		}
 		if err := r.parse(d); err != nil {
@@ -221,6 +223,13 @@ func (r *run) plan(ctx context.Context) error {
 	}
 	r.describeAddress(ctx)
 	return nil
+}
+
+// replacesMasterOf reports whether this machine's master takes the place of the masters in an agent's drop-in: it has a new address,
+// or it was restored from a backup on a machine that had only an agent.
+func (r *run) replacesMasterOf(agent *daemon) bool {
+	masters := agent.stored["master"]
+	return masters != "" && (masters == r.movedFrom || r.master.stored == nil)
 }
 
 // apply gives a daemon its certificate and its drop-in, and has it run.

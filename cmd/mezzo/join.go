@@ -57,7 +57,7 @@ func initCommand(p process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "init", Short: "Create a cluster, with this machine as its first master and agent", Args: cobra.NoArgs,
 		Long: "Create the cluster's certificate authority, configure and start a master and an agent on this machine, and print\n" +
-			"the `mezzo join` command for the other machines.\n\n" + repeatHelp,
+			"the `mezzo join` command for the other machines. A new cluster's recovery key goes to " + setup.RecoveryKeyFile + ".\n\n" + repeatHelp,
 		Example: "  sudo mezzo init\n  sudo mezzo init --address 10.0.0.1 --set master.cluster=prod --set agent.attributes=rack:r1",
 	}
 	o.add(c)
@@ -294,8 +294,18 @@ The token expires after 24 hours. For a new one, run: sudo mezzo token
 Add an account for a colleague, who then logs in on any machine with the secret that this prints:
   sudo mezzo user add ann
   mezzo login --master=%s ann
-`, line, moreMasters, masters)
+%s`, line, moreMasters, masters, recoveryKeyText(r.RecoveryKey))
 	return err
+}
+
+// recoveryKeyText returns what `mezzo init` prints about a setup.Result.RecoveryKey.
+func recoveryKeyText(file string) string {
+	if file == "" {
+		return ""
+	}
+	return "\nThe recovery key is in " + file + ". If this machine is lost, only that key opens the backups and snapshots.\n" +
+		"Keep it outside the cluster, such as in a password manager. The cluster needs attention until you have exported it:\n" +
+		"  sudo mezzo admin repository key\n"
 }
 
 // addressText returns what `mezzo init` and `mezzo join` print about the address that they have chosen.

@@ -17,6 +17,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/repository"
 	"mezzo/cli/setup"
 	"mezzo/internal/testenv"
 )
@@ -341,4 +342,29 @@ func TestTokenWithoutMaster(t *testing.T) {
 	if text := fmt.Sprint(err); !strings.Contains(text, "on a master") || strings.Contains(text, "--insecure") {
 		t.Errorf("got %v", err)
 	}
+}
+
+// TestInitWritesRecoveryKey also checks that the key of an earlier cluster survives, and that a repeat writes no other key.
+func TestInitWritesRecoveryKey(t *testing.T) {
+	m := newTestMachine(t, "h1")
+	m.write("recovery.key", "of an earlier cluster")
+	r, err := m.init(setup.Options{})()
+	if err != nil {
+		t.Fatal(err)
+	}
+	key, _ := os.ReadFile(r.RecoveryKey)
+	first, _ := os.ReadFile(filepath.Join(identityDir(r.MasterDir, authority.Master), repository.FirstKeyFile))
+	if len(repository.SplitKeys(string(key))) != 1 || string(key) != string(first) {
+		t.Fatalf("%s has %q, and the master has %q", r.RecoveryKey, key, first)
+	}
+	if info, _ := os.Stat(r.RecoveryKey); info.Mode() != 0o600 || strings.HasPrefix(r.RecoveryKey, r.MasterDir) {
+		t.Errorf("%s has the mode %v", r.RecoveryKey, info.Mode())
+	}
+	if !strings.Contains(m.files(), "of an earlier cluster") {
+		t.Error("the earlier key is gone")
+	}
+	if err := os.Remove(r.RecoveryKey); err != nil {
+		t.Fatal(err)
+	}
+	m.keeps(m.init(setup.Options{}), "")
 }

@@ -187,7 +187,7 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	if deps.Registrar != nil {
 		go deps.Registrar.Follow(ctx, ens.Machines())
 	}
-	l.services.site = l.secure.site
+	l.services.site, l.services.isLocal = l.secure.site, true
 	l.services.start(&l.master, &l.uploads, identity.machine, ens, &deps)
 	return errors.Join(l.runCluster(ctx, deps, dir), ens.Close())
 }

@@ -2,9 +2,11 @@ package main
 
 import (
 	"net"
+	"path/filepath"
 	"slices"
 
 	"mezzo/access"
+	"mezzo/access/authority"
 	"mezzo/access/guard"
 	api "mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/volumes"
@@ -13,11 +15,16 @@ import (
 	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/master/httpapi"
+	"mezzo/master/registry"
+	"mezzo/orchestrator/tenant"
+	"mezzo/replog/state"
 )
 
 // addRepositories adds the route and the component for the keys and places of snapshots to d.
-func addRepositories(u *uploadsFeature, backups *backup.Server, ens *ensemble.Ensemble, d *master.Deps) *repository.Server {
+func addRepositories(cfg *master.Config, u *uploadsFeature, f *servicesFeature, ens *ensemble.Ensemble, d *master.Deps) *repository.Server {
+	backups := addBackup(u, f, ens, d)
 	deps := repository.Deps{
+		FirstKeyFile: filepath.Join(identityDir(cfg.WorkDir, authority.Master), api.FirstKeyFile), IsLocal: f.isLocal,
 		Log: d.Log, Ensemble: ens, Variable: ensemble.ComponentPrefix + "repository/settings", SealKey: d.SealKey,
 		Guard: func() *guard.Guard { return u.master.Guard() }, Masters: backedUp{backups, u, ens},
 	}
@@ -40,6 +47,15 @@ type backedUp struct {
 
 func (b backedUp) Paused() bool { return backup.Paused(b.ens.State()) != nil }
 func (b backedUp) Count() int   { return len(b.ens.Masters()) }
+
+func (b backedUp) IsCurrent() bool { return b.uploads.master.IsCurrent() }
+
+func (b backedUp) Essentials() (contents, names []state.Variable) {
+	all := b.ens.State().All
+	contents, names = tenant.Essentials(servicesPrefix, all)
+	contents = slices.Concat(contents, all(registry.AuthorityName), all(registry.AccessName), all(registry.RolePrefix))
+	return contents, append(names, all(registry.AgentPrefix)...)
+}
 
 func (b backedUp) Agents() (all []repository.Agent, err error) {
 	snapshot, err := b.uploads.master.Snapshot()

@@ -12,6 +12,7 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/sites"
 	"mezzo/backup"
+	"mezzo/backup/repository"
 	"mezzo/gateway/dailyusage"
 	"mezzo/gateway/frameworkstate"
 	"mezzo/gateway/machines"
@@ -41,6 +42,9 @@ type servicesFeature struct {
 	webhooks  *webhooks.Server        // likewise
 	states    *frameworkstate.Server  // likewise
 
+	repositories *repository.Server // set by start
+	isLocal      bool               // true in `mezzo local`; set before start
+
 	pause func() *backupapi.Restore // returns the restore after which the cluster is paused, or nil; set by start
 
 	certificates certificatesFeature
@@ -64,11 +68,11 @@ func (f *servicesFeature) add(s *flags.Set) {
 func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll.Machine, ens *ensemble.Ensemble, d *master.Deps) {
 	f.cfg.Roles = cfg.Roles
 	f.pause = func() *backupapi.Restore { return backup.Paused(ens.State()) }
-	repositories := addRepositories(u, addBackup(u, f, ens, d), ens, d)
+	f.repositories = addRepositories(cfg, u, f, ens, d)
 	deps := orchestrator.Deps{
 		Log: d.Log, Ensemble: ens, Prefix: servicesPrefix, Release: d.Version.GetGitTag(), SealKey: sealKeyOf(d),
 		Restored: func() (*backupapi.Restore, time.Time) { return f.pause(), backup.LastRestore(ens.State()) },
-		Keep:     u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: repositories, Machines: f.knownMachines,
+		Keep:     u.store.Keep, MasterTLS: tlsToMasters(m), Repositories: f.repositories, Machines: f.knownMachines,
 	}
 	var agentTLS *tls.Config
 	if m != nil {

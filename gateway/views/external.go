@@ -130,6 +130,7 @@ func (c *call) readExternalState() catalog.ExternalState {
 		Volumes:  c.external.volumes.get(c, briefly, (*term).fetchVolumes),
 		Masters:  c.external.masters.get(c, briefly, (*term).fetchMasters),
 		Failures: c.cfg.Failures(), Suspended: c.cfg.Suspended, Pause: c.cfg.Pause(), AccessProblems: c.cfg.AccessProblems(),
+		Repository: c.cfg.Repository(),
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/limits/ledger"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/backup"
+	"mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/services"
 	api "mezzo/api/mezzo/views"
 	"mezzo/internal/httpserve"
@@ -35,6 +36,8 @@ type Config struct {
 	Suspended []string // the master's --suspend_teams
 	// Pause returns the restore after which the cluster is paused, or nil. It may be nil.
 	Pause func() *backup.Restore
+	// Repository returns catalog.ExternalState.Repository. It may be nil.
+	Repository func() *repository.Status
 	// AccessProblems returns catalog.ExternalState.AccessProblems. It may be nil.
 	AccessProblems func() []api.Problem
 }
@@ -63,6 +66,9 @@ func New(cfg Config, log *slog.Logger) *Server {
 	}
 	if cfg.Pause == nil {
 		cfg.Pause = func() *backup.Restore { return nil }
+	}
+	if cfg.Repository == nil {
+		cfg.Repository = func() *repository.Status { return nil }
 	}
 	if cfg.AccessProblems == nil {
 		cfg.AccessProblems = func() []api.Problem { return nil }

@@ -1,6 +1,9 @@
 package repository
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // The paths of the leading master.
 const (
@@ -19,13 +22,20 @@ type Status struct {
 	Keys []KeyStatus `json:"keys,omitempty"`
 	// Backups, Earlier and the endpoint are only for callers that may see the flags of the masters.
 	Backups *Backups `json:"backups,omitempty"`
+	// Local is true in `mezzo local`. Such a cluster is meant to have one machine, so that does not need attention.
+	Local bool `json:"local,omitempty"`
 	// Warnings has what an admin should put right.
 	Warnings []Warning `json:"warnings,omitempty"`
 }
 
+// HasWarning reports whether s has a warning of this kind. s may be nil.
+func (s *Status) HasWarning(kind string) bool {
+	return s != nil && slices.ContainsFunc(s.Warnings, func(w Warning) bool { return w.Kind == kind })
+}
+
 // Warning describes a risk for the cluster's data.
 type Warning struct {
-	Kind    string `json:"kind"` // KeyWarning or BackupWarning
+	Kind    string `json:"kind"` // KeyWarning, BackupWarning or OneMachineWarning
 	Message string `json:"message"`
 	Fix     string `json:"fix"`
 }
@@ -34,12 +44,14 @@ type Warning struct {
 const (
 	KeyWarning    = "key"
 	BackupWarning = "backup"
+	// OneMachineWarning says that neither backups nor snapshots have a place outside the cluster's only machine.
+	OneMachineWarning = "one_machine"
 )
 
 // KeyNotKept returns the warning for a key that no admin has saved.
 func KeyNotKept() Warning {
 	return Warning{
-		Kind: KeyWarning, Message: "only the masters have the key for snapshots, so all snapshots would be lost with them",
+		Kind: KeyWarning, Message: "nobody has exported the recovery key, so all backups and snapshots would be lost with the masters",
 		Fix: "an admin must run `mezzo admin repository key`, and keep the key outside the cluster",
 	}
 }
@@ -64,7 +76,11 @@ type KeyStatus struct {
 // Backups describes the scheduled backups of the masters.
 type Backups struct {
 	Schedule
-	Stored []Backup `json:"stored,omitempty"` // the newest first
+	// Default says that no admin has chosen the schedule.
+	Default bool `json:"default,omitempty"`
+	// Waiting is why the default schedule takes no backup now, such as the lack of a second machine.
+	Waiting string   `json:"waiting,omitempty"`
+	Stored  []Backup `json:"stored,omitempty"` // the newest first
 	// Error is why the last attempt failed, at the time Failed. It is empty after a success.
 	Error  string    `json:"error,omitempty"`
 	Failed time.Time `json:"failed,omitzero"`
@@ -76,8 +92,14 @@ type Schedule struct {
 	Keep         int   `json:"keep,omitempty"`          // how many backups stay; in a Change, 0 means as before
 }
 
-// DefaultKeep is the default of Schedule.Keep.
-const DefaultKeep = 8
+// The schedule of a cluster whose admins have chosen none.
+const (
+	DefaultEverySeconds = 6 * 60 * 60
+	DefaultKeep         = 8
+)
+
+// BackupTime is the layout of the time with which the name of a scheduled backup begins.
+const BackupTime = "20060102T150405Z"
 
 // Backup describes one stored backup of the masters. It was read back and checked.
 type Backup struct {

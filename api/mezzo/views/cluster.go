@@ -93,6 +93,7 @@ const (
 	MemoryKill     ProblemKind = "memory_kill"   // a task or one of its processes was killed for memory
 	ServiceProblem ProblemKind = "service"       // a service is degraded, has failed, rolls back, or does not listen on a port
 	VolumeProblem  ProblemKind = "volume"        // a volume lacks the snapshots that it should have, or an old copy has newer data
+	BackupProblem  ProblemKind = "backup"        // the masters have no backup on another machine, or nobody has exported the recovery key
 	AccessProblem  ProblemKind = "access"        // a team's webhooks have stopped, or accounts are locked since a restore
 	WaitingWork    ProblemKind = "waiting"       // a service or framework waits for resources, or no agent is large enough for a job
 	SlowAgent      ProblemKind = "agent_slow"    // the processes of an agent wait for CPU, memory or disks

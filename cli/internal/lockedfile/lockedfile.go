@@ -9,11 +9,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	crypt "filippo.io/age"
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/repository"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/internal/atomicfile"
 )
@@ -23,6 +25,8 @@ type Lock struct {
 	passphraseFile string
 	recipients     []string
 	identityFile   string
+
+	secret *string // the passphrase, once it is known; passphraseFile may be a pipe
 }
 
 // AddWriteFlags adds the flags that encrypt a file.
@@ -39,15 +43,23 @@ func (l *Lock) AddReadFlags(cmd *cobra.Command) {
 	cmd.MarkFlagsMutuallyExclusive("passphrase-file", "identity")
 }
 
-// Encrypts reports whether the flags ask for encryption.
-func (l *Lock) Encrypts() bool { return l.passphraseFile != "" || len(l.recipients) > 0 }
+// UseKey makes a cluster's key the passphrase of the files that Write writes.
+func (l *Lock) UseKey(key string) { l.secret = &key }
+
+// Encrypts reports whether Write encrypts.
+func (l *Lock) Encrypts() bool {
+	return l.passphraseFile != "" || len(l.recipients) > 0 || l.secret != nil
+}
 
 func (l *Lock) passphrase() (string, error) {
-	text, err := os.ReadFile(l.passphraseFile)
-	if err != nil {
-		return "", fmt.Errorf("--passphrase-file: %w", err)
+	if l.secret == nil {
+		text, err := os.ReadFile(l.passphraseFile)
+		if err != nil {
+			return "", fmt.Errorf("--passphrase-file: %w", err)
+		}
+		l.secret = new(strings.TrimRight(string(text), "\r\n"))
 	}
-	return strings.TrimRight(string(text), "\r\n"), nil
+	return *l.secret, nil
 }
 
 // readers returns the keys that may decrypt a new file.
@@ -63,6 +75,9 @@ func (l *Lock) readers() (all []crypt.Recipient, err error) {
 		return nil, err
 	}
 	r, err := crypt.NewScryptRecipient(passphrase)
+	if err == nil && l.passphraseFile == "" { // UseKey
+		r.SetWorkFactor(repository.WorkFactor)
+	}
 	return []crypt.Recipient{r}, err
 }
 
@@ -110,6 +125,9 @@ func (l *Lock) encrypt(w io.Writer, fill func(io.Writer) error) error {
 	return encrypted.Close()
 }
 
+// ErrEncrypted is the error of Open if no flag names a key.
+var ErrEncrypted = errors.New("it is encrypted: add --passphrase-file or --identity")
+
 // Open returns the content of a file, decrypted if needed. The path "-" stands for stdin.
 func (l *Lock) Open(d cmdutil.Deps, path string) (io.ReadCloser, error) {
 	f := io.NopCloser(d.Stdin)
@@ -139,7 +157,7 @@ func (l *Lock) decrypt(r *bufio.Reader) (io.Reader, error) {
 	case !encrypted:
 		return r, nil
 	case !hasKey:
-		return nil, errors.New("it is encrypted: add --passphrase-file or --identity")
+		return nil, ErrEncrypted
 	}
 	keys, err := l.keys()
 	if err != nil {
@@ -152,7 +170,8 @@ func (l *Lock) decrypt(r *bufio.Reader) (io.Reader, error) {
 	return content, nil
 }
 
-func (l *Lock) keys() ([]crypt.Identity, error) {
+// keys returns the keys to try. A file with a cluster's keys, one on each line, opens what any of them has encrypted.
+func (l *Lock) keys() (all []crypt.Identity, err error) {
 	if l.identityFile != "" {
 		text, err := os.ReadFile(l.identityFile)
 		if err != nil {
@@ -164,6 +183,12 @@ func (l *Lock) keys() ([]crypt.Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, err := crypt.NewScryptIdentity(passphrase)
-	return []crypt.Identity{key}, err
+	for _, text := range slices.Compact(append([]string{passphrase}, repository.SplitKeys(passphrase)...)) {
+		key, err := crypt.NewScryptIdentity(text)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, key)
+	}
+	return all, nil
 }

@@ -21,8 +21,8 @@ import (
 var problemKinds = []api.ProblemKind{
 	api.PausedCluster, api.ServiceDown, api.MasterProblem, api.AgentAway, api.SickAgent, api.RevertedDisk,
 	api.StuckShim, api.DeadShim, api.CrashLoop, api.MemoryKill,
-	api.ServiceProblem, api.VolumeProblem, api.AccessProblem, api.WaitingWork, api.SlowAgent, api.StalledTask, api.UnhealthyTask,
-	api.ThrottledTask, api.FailedTask,
+	api.ServiceProblem, api.VolumeProblem, api.BackupProblem, api.AccessProblem, api.WaitingWork, api.SlowAgent, api.StalledTask,
+	api.UnhealthyTask, api.ThrottledTask, api.FailedTask,
 }
 
 const (
@@ -60,6 +60,7 @@ func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Atte
 	all.addCertificates(vis, o.Services)
 	all.addVolumes(vis, o.Volumes)
 	all.addDefaultSnapshots(vis, o)
+	all.addBackups(vis, o)
 	all.addAccess(vis, o)
 	all.addWaiting(c, vis, o.Services)
 	out := api.Attention{Problems: []api.Problem{}, Kinds: map[string]int{}}
@@ -104,6 +105,18 @@ func (all findings) addAccess(vis *Visibility, o ExternalState) {
 		if visible {
 			all.add(api.AccessProblem, 0, p.Title, func() api.Problem { return p })
 		}
+	}
+}
+
+// addBackups adds the warnings about the masters' backups and the recovery key, for callers that see everything.
+func (all findings) addBackups(vis *Visibility, o ExternalState) {
+	if o.Repository == nil || !vis.SeesAll() {
+		return
+	}
+	for _, w := range o.Repository.Warnings {
+		all.add(api.BackupProblem, 0, w.Kind, func() api.Problem {
+			return api.Problem{Title: strings.ToUpper(w.Message[:1]) + w.Message[1:], Detail: w.Fix, Target: leaderRef(o.Masters)}
+		})
 	}
 }
 

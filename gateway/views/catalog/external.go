@@ -9,6 +9,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/reasons"
+	"mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/teams"
@@ -25,6 +26,8 @@ type ExternalState struct {
 	Failures  []supervise.Failure // of the leader's components
 	Suspended []string            // the teams whose schedulers an admin has suspended
 	Pause     *backup.Restore     // nil unless the cluster is paused
+	// Repository has the warnings about backups and the recovery key. It is nil if they are not known.
+	Repository *repository.Status
 	// AccessProblems are about accounts and webhooks. The Target of each is a team's role, or else the masters.
 	AccessProblems []api.Problem
 }

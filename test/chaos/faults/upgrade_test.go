@@ -143,7 +143,7 @@ func (u *upgrade) refusesRollback(h *netns.Host, state func(*netns.Host) string)
 // refusesBackup checks that the older release does not restore a backup of the newer one.
 func (u *upgrade) refusesBackup() {
 	file := filepath.Join(u.Dir, "new.backup")
-	u.retry(u.newer, "admin", "backup", "create", file)
+	u.retry(u.newer, "admin", "backup", "create", file, "--unencrypted")
 	p := u.Client.Spawn(*older, "admin", "backup", "restore", file, "--work-dir="+filepath.Join(u.Dir, "restored"))
 	if p.Wait() == 0 {
 		u.t.Error("the older release has restored the backup")

@@ -200,7 +200,7 @@ func TestRotationAfterTheBackup(t *testing.T) {
 		c := start(t, n, netns.Options{Masters: 1, Agents: 1})
 		m, a, backup := c.Masters[0], c.Agents[0], c.Dir+"/mezzo.backup"
 		root := m.Run("cat", m.WorkDir()+"/identity/authority.crt")
-		c.Mezzo("backup", "create", backup)
+		c.Mezzo("backup", "create", backup, "--unencrypted")
 		c.Mezzo("run", "-d", "--name=alone", "--image=file://"+c.busybox, "--", "sleep", "3600")
 		c.Until("the task runs", func() bool { return len(c.running()) == 1 })
 		before := c.running()
@@ -235,7 +235,7 @@ func TestOpenCluster(t *testing.T) {
 		a.Start("agent", "--insecure", "--master="+c.MasterList, "--isolation=none", "--containerd=private")
 		c.Until("the master leads", func() bool { return strings.Contains(m.Log(), "master leads") })
 		backup := c.Dir + "/mezzo.backup"
-		asRoot("backup", "create", backup)
+		asRoot("backup", "create", backup, "--unencrypted")
 		c.expect(c.SpawnMezzo("backup", "create", c.Dir+"/stolen"), false, "manage_access")
 		const blog = `{name: blog, services: {site: {image: "file://%s", command: sleep 3600}}}`
 		c.Mezzo("up", "-f", c.Write("blog.yaml", fmt.Sprintf(blog, c.busybox)))

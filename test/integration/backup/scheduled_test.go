@@ -53,16 +53,21 @@ func TestScheduledBackupOnAnAgent(t *testing.T) {
 		teamKey := member.Succeeds("mezzo admin repository key --team=shop")
 		member.Succeeds("mezzo admin repository show", "on other agents", "NOT KEPT", "an admin must run `mezzo admin repository key`")
 		c.expect(c.SpawnMezzo("doctor"), false, "repository.key")
+		manual := c.Dir + "/manual.backup"
+		c.expect(c.SpawnMezzo("backup", "create", manual), false, "nobody has exported the recovery key")
 		p := c.SpawnMezzo("repository", "key")
 		c.expect(p, true, "keep this key outside")
 		key := p.Stdout.String()
 		if want := repository.TeamKey(strings.TrimSpace(key), "shop") + "\n"; teamKey != want {
 			t.Errorf("the team's key is %q, want %q", teamKey, want)
 		}
-		if out := c.try("repository") + c.try("doctor"); strings.Contains(out, "only the masters have") {
+		if out := c.try("repository") + c.try("doctor"); strings.Contains(out, "nobody has exported") {
 			t.Errorf("the key is kept, but:\n%s", out)
 		}
 		c.Masters[0].Sh(fmt.Sprintf("! grep -rqF %s %s", strings.TrimSpace(key), c.Masters[0].WorkDir()))
+		c.Mezzo("backup", "create", manual)
+		c.expect(c.SpawnMezzo("backup", "verify", manual), false, "it is encrypted", "recovery key")
+		c.awaitBackups("the default has stored a backup", func(b repository.Backups) bool { return b.Default && len(b.Stored) > 0 })
 
 		agent.FillDisk()
 		c.Mezzo("repository", "backups", "--every=1h", "--keep=1")
@@ -70,7 +75,7 @@ func TestScheduledBackupOnAnAgent(t *testing.T) {
 		c.expect(c.SpawnMezzo("doctor"), false, "repository.backup", "is full")
 		agent.FreeDisk()
 		c.Mezzo("repository", "backups", "--every=1h")
-		first := c.awaitBackups("a backup is stored", func(b repository.Backups) bool { return len(b.Stored) == 1 && b.Error == "" }).Stored[0]
+		c.awaitBackups("a backup is stored", func(b repository.Backups) bool { return len(b.Stored) == 1 && b.Error == "" })
 
 		dir := agent.Path(agent.WorkDir() + "/repositories/masters")
 		request, _ := http.NewRequest(http.MethodDelete, "https://"+agent.IP+":5051/repositories/masters?all=true", nil)
@@ -86,9 +91,10 @@ func TestScheduledBackupOnAnAgent(t *testing.T) {
 		n.Client.Shell().Succeeds("echo "+kept+" | mezzo admin repository key --import", "Old key:")
 		c.expect(c.SpawnMezzo("repository", "key", "--all"), true, kept+"\n"+key)
 		c.expect(c.SpawnMezzo("repository", "key"), true, kept, "add --all")
+		c.Mezzo("backup", "verify", manual, "--passphrase-file="+c.Write("keys", kept+"\n"+key))
 		member.Succeeds("mezzo admin repository key --team=shop 2>&1", "add --all")
 		second := c.awaitBackups("one backup is left", func(b repository.Backups) bool {
-			return len(b.Stored) == 1 && b.Stored[0].Where != first.Where
+			return len(b.Stored) == 1 && b.Stored[0].Key == repository.Fingerprint(kept)
 		}).Stored[0]
 		file := filepath.Join(dir, path.Base(second.Where))
 		content, err := os.ReadFile(file)
@@ -119,7 +125,9 @@ func TestScheduledBackupOnS3(t *testing.T) {
 		}
 		c.Mezzo("image", "push", c.busybox, "tools")
 		c.Mezzo("repository", "backups", "--every=10s", "--keep=2")
-		first := c.awaitBackups("a backup is stored", func(b repository.Backups) bool { return len(b.Stored) > 0 }).Stored[0]
+		first := c.awaitBackups("a backup is in the bucket", func(b repository.Backups) bool {
+			return len(b.Stored) > 0 && strings.HasPrefix(b.Stored[0].Where, "s3://")
+		}).Stored[0]
 		fileOf := func(b repository.Backup) string { return server.Dir + strings.TrimPrefix(b.Where, "s3://"+s3.Bucket) }
 		c.Until("the first backup has expired", func() bool {
 			_, err := os.Stat(fileOf(first))

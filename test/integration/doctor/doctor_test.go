@@ -29,6 +29,7 @@ func start(t *testing.T, n *netns.Network) *lab {
 	c := netns.StartCluster(n, netns.Options{
 		DiskMiB: 512, MasterFlags: []string{debug}, AgentFlags: []string{debug, `--executor_environment_variables={"A":"canary-executor"}`},
 	})
+	c.Mezzo("admin", "repository", "key") // otherwise each report has repository.key
 	return &lab{Cluster: c, t: t, bin: native.Binary(t), a1: c.Agents[0], a2: c.Agents[1], a3: c.Agents[2]}
 }
 

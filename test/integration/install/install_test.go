@@ -212,9 +212,9 @@ func (s *site) keepsTasks(t *testing.T, change func()) {
 // restore deletes the files of all masters, and restores them from a backup.
 func (s *site) restore(t *testing.T) {
 	s.keepsTasks(t, func() {
-		s.Sh(t, s.h1, "rm -f mezzo.backup\n"+s.page["backup"])
+		s.Sh(t, s.h1, s.page["key"]+s.page["backup"])
 		s.Everywhere(t, s.page["stop-master"]+"rm -r /var/lib/mezzo/master")
-		s.Sh(t, s.h1, s.page["restore"])
+		s.Sh(t, s.h1, strings.Replace(s.page["restore"], "/var/lib/mezzo/agent/repositories/masters", "mezzo.backup", 1)+s.page["resume"])
 		s.masters(t)
 	})
 }

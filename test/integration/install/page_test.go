@@ -27,7 +27,8 @@ func TestPageHasTheBlocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := readPage(t)
-	used := map[string]bool{"quotas": true} // test/e2e.TestGuideSetsUpQuotas runs it
+	// test/e2e.TestGuideSetsUpQuotas and test/integration/join.TestDefaultsSurviveLostMachines run these.
+	used := map[string]bool{"quotas": true, "find-backup": true}
 	for _, file := range files {
 		source, err := os.ReadFile(file)
 		if err != nil {

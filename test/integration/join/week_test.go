@@ -183,9 +183,9 @@ func (w *week) setUp() {
 	w.shows("agents", w.await(w.h1, w.block("agents"), map[string]int{`\bACTIVE`: 3}))
 	join("token")
 	w.shows("masters", w.await(w.h1, w.block("masters"), map[string]int{" leads ": 1, " follows ": 2}))
+	w.do(w.h1, "key")
 	// These machines enforce no limits, which the doctor must find.
 	w.h1.says(strings.TrimSpace(w.block("doctor"))+" || true", 0, "isolation")
-	w.do(w.h1, "backup")
 }
 
 // visit repeats a block until the page answers. The count must go on from that of the last visit.
@@ -210,7 +210,6 @@ func (w *week) deploy() {
 	w.visit(shop, "visit")
 	w.visit(shop, "visit")
 	w.do(shop, "look", `shop/db +healthy +1/1`, `shop/web +healthy +2/2`, "ready to accept connections")
-	w.do(shop, "key")
 	w.do(shop, "snapshot", `shop_data +protected`)
 	w.do(shop, "mistake", "DROP TABLE")
 	w.do(shop, "restore")

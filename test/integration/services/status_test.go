@@ -28,6 +28,7 @@ func TestStatusTellsTheTruth(t *testing.T) {
 	t.Parallel()
 	netns.Run(t, func(n *netns.Network) {
 		c := netns.StartCluster(n, netns.Options{Masters: 1, Agents: 1})
+		c.Mezzo("admin", "repository", "key") // otherwise the key needs attention
 		n.Busybox()
 		n.Write("compose.yaml", mistakesFile)
 		broken := c.Client.Shell().With("LISTEN=8000").With("CRASH=sleep 0.3; exit 3")

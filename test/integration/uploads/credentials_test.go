@@ -8,7 +8,7 @@ import (
 func credentials(ann, _ user) {
 	admin := ann.c.AddUser(ann.Host, "adm", "--access=admin", "--no-team")
 	admin.Succeeds(`mkdir -p desk/.ssh && cd desk && echo x | tee train.py .env >.ssh/id_ed25519 &&
-		mezzo admin backup create old.tar && mezzo admin repository key >notes && chmod -R a+rwX .`)
+		mezzo admin backup create old.tar --unencrypted && mezzo admin repository key >notes && chmod -R a+rwX .`)
 	ann.Succeeds("cd desk; mezzo context kubeconfig --token >config")
 
 	const run = "cd desk; mezzo run -q --upload "
@@ -39,5 +39,5 @@ func credentials(ann, _ user) {
 	if !strings.Contains(state, "hidden-") || strings.Contains(state, "canary-1") {
 		ann.t.Errorf("the agent's state lacks the job, or has its variable:\n%s", state)
 	}
-	admin.Succeeds("mezzo admin backup create new.tar && grep -q API_TOKEN new.tar && ! grep -q canary-1 new.tar")
+	admin.Succeeds("mezzo admin backup create new.tar --unencrypted && grep -q API_TOKEN new.tar && ! grep -q canary-1 new.tar")
 }
