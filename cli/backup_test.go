@@ -38,7 +38,8 @@ func TestBackupIsEncryptedWithAnExportedKey(t *testing.T) {
 	defer server.Close()
 	create := func(name string, flags ...string) (content []byte, err error) {
 		file := filepath.Join(dir, name)
-		err = executeWith(t, cli.Deps{}, append([]string{"backup", "create", file, "--master=" + server.Listener.Addr().String()}, flags...)...).err
+		args := []string{"admin", "backup", "create", file, "--master=" + server.Listener.Addr().String()}
+		err = executeWith(t, cli.Deps{}, append(args, flags...)...).err
 		content, _ = os.ReadFile(file)
 		return content, err
 	}
@@ -58,7 +59,8 @@ func TestBackupIsEncryptedWithAnExportedKey(t *testing.T) {
 	if err := os.WriteFile(keys, []byte(strings.Repeat("6b", repository.KeyBytes)+"\n"+key+" \n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r := executeWith(t, cli.Deps{}, "backup", "verify", dir, "--passphrase-file="+keys); r.err != nil || !strings.Contains(r.stderr, "2002") {
+	r := executeWith(t, cli.Deps{}, "admin", "backup", "verify", dir, "--passphrase-file="+keys)
+	if r.err != nil || !strings.Contains(r.stderr, "2002") {
 		t.Errorf("verify: %v, %s", r.err, r.stderr)
 	}
 }

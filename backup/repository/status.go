@@ -89,9 +89,9 @@ func (s *settings) backupWarnings(now time.Time, x situation) []api.Warning {
 	switch {
 	case s.every() == 0, x.obstacle == upgrading:
 		return nil
-	case x.obstacle == oneMachine && len(good) == 0:
-		w.Kind, w.Message = api.OneMachineWarning, "the cluster has only one machine, so its volumes and the masters' state would be lost with it"
-		w.Fix = addMachine
+	case x.obstacle == oneMachine:
+		w.Kind, w.Fix = api.OneMachineWarning, addMachine
+		w.Message = string(oneMachine) + ", so neither the masters nor the volumes get copies that would survive this machine"
 	case x.obstacle != "":
 		w.Message, w.Fix = "the masters can't take a backup, because "+string(x.obstacle)+", and "+last, addMachine
 	case s.Error != "":

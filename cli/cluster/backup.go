@@ -234,7 +234,7 @@ mezzo admin backup resume. The lost masters can't return, and both join tokens a
 
 const afterRestore = `
 Next:
-  1. Start the master on this machine: ` + "`sudo mezzo init --no-agent`" + `. If the agents don't know its address, run the
+  1. Start the master on this machine: ` + "`sudo mezzo init`" + `. If the agents don't know its address, run the
      line that this prints on each of them.
   2. Run ` + "`sudo mezzo admin backup status`" + ` to see what has changed since the backup.
   3. Repeat your changes of accounts, rules, secrets, quota and services. Then run ` + "`sudo mezzo admin backup resume`" + `.

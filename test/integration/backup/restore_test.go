@@ -54,7 +54,7 @@ func TestAllMastersAreLost(t *testing.T) {
 			t.Fatal(err)
 		}
 		identity, backup := "--identity="+c.Write("key", key.String()), c.Dir+"/mezzo.backup"
-		c.Mezzo("backup", "create", backup, "--recipient="+key.Recipient().String())
+		c.Mezzo("admin", "backup", "create", backup, "--recipient="+key.Recipient().String())
 
 		c.Logf("the cluster moves on")
 		for _, name := range []string{"a3", "stolen"} {
@@ -63,7 +63,7 @@ func TestAllMastersAreLost(t *testing.T) {
 		}
 		c.Until("the new agents are active", func() bool { return c.Active(c.Agents...) })
 		stolen, agents := c.agent("stolen"), c.Agents[:3]
-		c.Mezzo("authority", "revoke", "stolen")
+		c.Mezzo("admin", "authority", "revoke", "stolen")
 		const late = `  late:
     <<: *idle
     command: sh -c 'echo hello >/notes/index.html; exec httpd -f -h /notes'
@@ -84,32 +84,32 @@ command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 		c.awaitTrust("receipts", agents...)
 
 		first := c.Masters[0]
-		c.expect(c.on(stolen, "backup", "restore", backup, identity), false, "still answers")
+		c.expect(c.on(stolen, "admin", "backup", "restore", backup, identity), false, "still answers")
 		for _, m := range c.Masters {
 			m.Kill()
 		}
-		c.expect(c.on(first, "backup", "restore", backup, identity), false, "never overwrites")
+		c.expect(c.on(first, "admin", "backup", "restore", backup, identity), false, "never overwrites")
 		first.Sh("rm -r " + first.WorkDir())
 		whole, err := os.ReadFile(backup)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.expect(c.on(first, "backup", "restore", c.Write("short", string(whole[:len(whole)-1])), identity), false)
+		c.expect(c.on(first, "admin", "backup", "restore", c.Write("short", string(whole[:len(whole)-1])), identity), false)
 		first.Sh("test ! -e " + first.WorkDir())
-		c.expect(c.on(first, "backup", "restore", backup, identity), true)
+		c.expect(c.on(first, "admin", "backup", "restore", backup, identity), true)
 		first.Start(withoutToken(c.MasterArgs)...)
 		c.Until("the agents are back", func() bool { return c.Active(agents...) })
-		c.Until("the stolen machine is revoked again", func() bool { return strings.Contains(c.Mezzo("authority"), "REVOKED") })
-		c.Logf("%s", c.expect(c.SpawnMezzo("backup", "status"), true, "is paused"))
+		c.Until("the stolen machine is revoked again", func() bool { return strings.Contains(c.Mezzo("admin", "authority"), "REVOKED") })
+		c.Logf("%s", c.expect(c.SpawnMezzo("admin", "backup", "status"), true, "is paused"))
 		// The stolen agent may have registered before another one reminded the master.
-		c.Logf("%s", c.expect(c.SpawnMezzo("backup", "resume", "--force"), true, "shop/worker +it runs another version",
+		c.Logf("%s", c.expect(c.SpawnMezzo("admin", "backup", "resume", "--force"), true, "shop/worker +it runs another version",
 			"shop/late +the backup lacks it", "eng +blog/site +the backup lacks it", "volume idle_posts +it is on"))
 		c.Until("the services are loaded", func() bool { return c.service("shop", "web").Ready == 3 && c.Active(agents...) })
 		c.expectRunning(before)
 		c.awaitExec("shop/worker", "timeout 5 wget -qO- http://late", "hello")
 		c.expect(c.SpawnMezzo("run", "--secret=key=KEY", "--image=upload://tools", "--", "sh", "-c", "echo $KEY"), true, "hunter2")
 		c.expect(c.SpawnMezzo("user", "ls"), true, "ann +operator .*UNCONFIRMED")
-		c.expect(c.SpawnMezzo("backup", "resume", "--yes"), true, "ann +operator")
+		c.expect(c.SpawnMezzo("admin", "backup", "resume", "--yes"), true, "ann +operator")
 		c.expect(c.SpawnMezzo("user", "ls"), true, "ann +operator .*ACTIVE")
 		c.expect(c.SpawnMezzo("team", "ls"), true, "default .*ann", "payments +no +ann\n")
 		c.expect(c.SpawnMezzo("secret", "ls", "--all"), true, "default +key", "payments +card")
@@ -140,7 +140,7 @@ command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 		for _, m := range c.Masters[1:] {
 			m.Start(c.withToken(c.MasterArgs, "master")...)
 		}
-		c.Until("three masters vote", func() bool { return strings.Contains(c.try("replog", "status"), "any 2 of") })
+		c.Until("three masters vote", func() bool { return strings.Contains(c.try("admin", "replog", "status"), "any 2 of") })
 		c.Until("the agents are back", func() bool { return c.Active(agents...) })
 
 		c.Logf("the current files replace no task, and find their volumes")
@@ -200,17 +200,17 @@ func TestRotationAfterTheBackup(t *testing.T) {
 		c := start(t, n, netns.Options{Masters: 1, Agents: 1})
 		m, a, backup := c.Masters[0], c.Agents[0], c.Dir+"/mezzo.backup"
 		root := m.Run("cat", m.WorkDir()+"/identity/authority.crt")
-		c.Mezzo("backup", "create", backup, "--unencrypted")
+		c.Mezzo("admin", "backup", "create", backup, "--unencrypted")
 		c.Mezzo("run", "-d", "--name=alone", "--image=file://"+c.busybox, "--", "sleep", "3600")
 		c.Until("the task runs", func() bool { return len(c.running()) == 1 })
 		before := c.running()
-		c.Mezzo("authority", "rotate", "--notice=0s")
+		c.Mezzo("admin", "authority", "rotate", "--notice=0s")
 		c.Until("the agent trusts only the new authority", func() bool {
 			return !strings.Contains(a.Run("cat", a.WorkDir()+"/identity/authority.crt"), root)
 		})
 		m.Kill()
 		m.Sh("rm -r " + m.WorkDir())
-		c.expect(c.on(m, "backup", "restore", backup), true)
+		c.expect(c.on(m, "admin", "backup", "restore", backup), true)
 		m.Start(withoutToken(c.MasterArgs)...)
 		c.Leader()
 		c.Until("the agent refuses the master", func() bool { return strings.Contains(a.Log(), "not part of this cluster") })
@@ -235,21 +235,21 @@ func TestOpenCluster(t *testing.T) {
 		a.Start("agent", "--insecure", "--master="+c.MasterList, "--isolation=none", "--containerd=private")
 		c.Until("the master leads", func() bool { return strings.Contains(m.Log(), "master leads") })
 		backup := c.Dir + "/mezzo.backup"
-		asRoot("backup", "create", backup, "--unencrypted")
-		c.expect(c.SpawnMezzo("backup", "create", c.Dir+"/stolen"), false, "manage_access")
+		asRoot("admin", "backup", "create", backup, "--unencrypted")
+		c.expect(c.SpawnMezzo("admin", "backup", "create", c.Dir+"/stolen"), false, "manage_access")
 		const blog = `{name: blog, services: {site: {image: "file://%s", command: sleep 3600}}}`
 		c.Mezzo("up", "-f", c.Write("blog.yaml", fmt.Sprintf(blog, c.busybox)))
 		before := c.service("blog", "site").Tasks
 
 		m.Kill()
 		m.Sh("rm -r " + m.WorkDir())
-		c.expect(c.on(m, "backup", "restore", backup), true)
+		c.expect(c.on(m, "admin", "backup", "restore", backup), true)
 		m.Start()
 		c.Until("the task is adopted", func() bool { return c.service("blog", "site").Ready == 1 })
 		m.Kill()
 		m.Start()
 		c.Until("the master is back", func() bool { return c.service("blog", "site").Ready == 1 })
-		if out := asRoot("backup", "resume", "--force"); !strings.Contains(out, "the backup lacks it") {
+		if out := asRoot("admin", "backup", "resume", "--force"); !strings.Contains(out, "the backup lacks it") {
 			t.Fatalf("the restart has ended the pause:\n%s", out)
 		}
 		c.Until("the service is loaded", func() bool { return c.service("blog", "site").Ready == 1 })
@@ -267,13 +267,13 @@ func TestTeamThatTheBackupLacks(t *testing.T) {
 		m, a, silent := c.Masters[0], c.Agents[0], c.Agents[1]
 		backup := c.Dir + "/mezzo.backup"
 		passphrase := "--passphrase-file=" + c.Write("passphrase", "correct horse battery staple")
-		c.Mezzo("backup", "create", backup, passphrase)
+		c.Mezzo("admin", "backup", "create", backup, passphrase)
 		silent.Kill()
 		m.Kill()
 		m.Sh("rm -r " + m.WorkDir())
-		c.expect(c.on(m, "backup", "restore", backup, passphrase), true)
+		c.expect(c.on(m, "admin", "backup", "restore", backup, passphrase), true)
 		m.Start(withoutToken(c.MasterArgs)...)
-		c.Until("the pause has ended", func() bool { return c.SpawnMezzo("backup", "resume", "--force").Wait() == 0 })
+		c.Until("the pause has ended", func() bool { return c.SpawnMezzo("admin", "backup", "resume", "--force").Wait() == 0 })
 		const project = `{name: %s, volumes: {data: {name: "data-{{.Task.Slot}}"}},
 services: {db: {image: "file://%s", command: sleep 3600, volumes: [%s]}}}`
 		withVolume := c.Write("shop.yaml", fmt.Sprintf(project, "shop", c.busybox, `"data:/data"`))
@@ -306,7 +306,7 @@ func TestVolumeOfRunMoves(t *testing.T) {
 		added := c.Mezzo("user", "add", "ann", "--access=operator", "-o", "json")
 		secret := regexp.MustCompile(`"secret": *"([^"]+)"`).FindStringSubmatch(added)[1]
 		c.Client.Sh(fmt.Sprintf("echo %s | '%s' login --master=%s --ca_cert=%s/authority.crt ann", secret, native.Binary(t), c.MasterList, c.Dir))
-		c.expect(c.SpawnMezzo("backup", "create", c.Dir+"/stolen"), false, "manage_authority")
+		c.expect(c.SpawnMezzo("admin", "backup", "create", c.Dir+"/stolen"), false, "manage_authority")
 		run := func(script string) string {
 			return c.Mezzo("run", "-v", "db:/db", "--image=upload://tools", "--", "sh", "-ec", script)
 		}

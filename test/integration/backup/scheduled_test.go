@@ -22,7 +22,7 @@ func (c *cluster) awaitBackups(what string, ok func(repository.Backups) bool) re
 	var s repository.Status
 	c.Until(what, func() bool {
 		s = repository.Status{}
-		p := c.SpawnMezzo("repository", "show", "-o", "json")
+		p := c.SpawnMezzo("admin", "repository", "show", "-o", "json")
 		return p.Wait() == 0 && json.Unmarshal([]byte(p.Stdout.String()), &s) == nil && ok(*s.Backups)
 	})
 	return *s.Backups
@@ -34,8 +34,8 @@ func (c *cluster) loseMaster(file, key string) {
 	m := c.Masters[0]
 	m.Kill()
 	m.Sh("rm -r " + m.WorkDir())
-	c.expect(c.on(m, "backup", "restore", file, "--passphrase-file="+c.Write("wrong", strings.Repeat("0", 64))), false, "key is wrong")
-	c.expect(c.on(m, "backup", "restore", file, "--passphrase-file="+c.Write("mezzo.key", key)), true)
+	c.expect(c.on(m, "admin", "backup", "restore", file, "--passphrase-file="+c.Write("wrong", strings.Repeat("0", 64))), false, "key is wrong")
+	c.expect(c.on(m, "admin", "backup", "restore", file, "--passphrase-file="+c.Write("mezzo.key", key)), true)
 	m.Start(withoutToken(c.MasterArgs)...)
 	c.Until("the agents are back", func() bool { return c.Active(c.Agents...) })
 }
@@ -54,27 +54,27 @@ func TestScheduledBackupOnAnAgent(t *testing.T) {
 		member.Succeeds("mezzo admin repository show", "on other agents", "NOT KEPT", "an admin must run `mezzo admin repository key`")
 		c.expect(c.SpawnMezzo("doctor"), false, "repository.key")
 		manual := c.Dir + "/manual.backup"
-		c.expect(c.SpawnMezzo("backup", "create", manual), false, "nobody has exported the recovery key")
-		p := c.SpawnMezzo("repository", "key")
+		c.expect(c.SpawnMezzo("admin", "backup", "create", manual), false, "nobody has exported the recovery key")
+		p := c.SpawnMezzo("admin", "repository", "key")
 		c.expect(p, true, "keep this key outside")
 		key := p.Stdout.String()
 		if want := repository.TeamKey(strings.TrimSpace(key), "shop") + "\n"; teamKey != want {
 			t.Errorf("the team's key is %q, want %q", teamKey, want)
 		}
-		if out := c.try("repository") + c.try("doctor"); strings.Contains(out, "nobody has exported") {
+		if out := c.try("admin", "repository") + c.try("doctor"); strings.Contains(out, "nobody has exported") {
 			t.Errorf("the key is kept, but:\n%s", out)
 		}
 		c.Masters[0].Sh(fmt.Sprintf("! grep -rqF %s %s", strings.TrimSpace(key), c.Masters[0].WorkDir()))
-		c.Mezzo("backup", "create", manual)
-		c.expect(c.SpawnMezzo("backup", "verify", manual), false, "it is encrypted", "recovery key")
+		c.Mezzo("admin", "backup", "create", manual)
+		c.expect(c.SpawnMezzo("admin", "backup", "verify", manual), false, "it is encrypted", "recovery key")
 		c.awaitBackups("the default has stored a backup", func(b repository.Backups) bool { return b.Default && len(b.Stored) > 0 })
 
 		agent.FillDisk()
-		c.Mezzo("repository", "backups", "--every=1h", "--keep=1")
+		c.Mezzo("admin", "repository", "backups", "--every=1h", "--keep=1")
 		c.awaitBackups("the backup fails", func(b repository.Backups) bool { return strings.Contains(b.Error, "is full") })
 		c.expect(c.SpawnMezzo("doctor"), false, "repository.backup", "is full")
 		agent.FreeDisk()
-		c.Mezzo("repository", "backups", "--every=1h")
+		c.Mezzo("admin", "repository", "backups", "--every=1h")
 		c.awaitBackups("a backup is stored", func(b repository.Backups) bool { return len(b.Stored) == 1 && b.Error == "" })
 
 		dir := agent.Path(agent.WorkDir() + "/repositories/masters")
@@ -89,9 +89,9 @@ func TestScheduledBackupOnAnAgent(t *testing.T) {
 		c.Logf("another key brings a new backup, which replaces the first")
 		kept := strings.Repeat("5a", repository.KeyBytes)
 		n.Client.Shell().Succeeds("echo "+kept+" | mezzo admin repository key --import", "Old key:")
-		c.expect(c.SpawnMezzo("repository", "key", "--all"), true, kept+"\n"+key)
-		c.expect(c.SpawnMezzo("repository", "key"), true, kept, "add --all")
-		c.Mezzo("backup", "verify", manual, "--passphrase-file="+c.Write("keys", kept+"\n"+key))
+		c.expect(c.SpawnMezzo("admin", "repository", "key", "--all"), true, kept+"\n"+key)
+		c.expect(c.SpawnMezzo("admin", "repository", "key"), true, kept, "add --all")
+		c.Mezzo("admin", "backup", "verify", manual, "--passphrase-file="+c.Write("keys", kept+"\n"+key))
 		member.Succeeds("mezzo admin repository key --team=shop 2>&1", "add --all")
 		second := c.awaitBackups("one backup is left", func(b repository.Backups) bool {
 			return len(b.Stored) == 1 && b.Stored[0].Key == repository.Fingerprint(kept)
@@ -102,7 +102,7 @@ func TestScheduledBackupOnAnAgent(t *testing.T) {
 			t.Fatalf("%s is the backup, and the agent has %v: %v", second.Where, all, err)
 		}
 		c.loseMaster(c.Write("mezzo.backup", string(content)), kept+"\n")
-		c.expect(c.SpawnMezzo("repository", "key", "--all", "--team=shop"), true, teamKey)
+		c.expect(c.SpawnMezzo("admin", "repository", "key", "--all", "--team=shop"), true, teamKey)
 	})
 }
 
@@ -124,7 +124,7 @@ func TestScheduledBackupOnS3(t *testing.T) {
 			t.Error("the secret key is shown or logged")
 		}
 		c.Mezzo("image", "push", c.busybox, "tools")
-		c.Mezzo("repository", "backups", "--every=10s", "--keep=2")
+		c.Mezzo("admin", "repository", "backups", "--every=10s", "--keep=2")
 		first := c.awaitBackups("a backup is in the bucket", func(b repository.Backups) bool {
 			return len(b.Stored) > 0 && strings.HasPrefix(b.Stored[0].Where, "s3://")
 		}).Stored[0]
