@@ -1,4 +1,4 @@
-package cli_test
+package cluster
 
 import (
 	"bytes"
@@ -14,7 +14,8 @@ import (
 
 	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/repository"
-	"mezzo/cli"
+	"mezzo/cli/internal/cmdutil"
+	"mezzo/client/login"
 )
 
 // TestBackupIsEncryptedWithAnExportedKey also opens the newest backup of a directory, with a file that has several keys.
@@ -23,7 +24,6 @@ func TestBackupIsEncryptedWithAnExportedKey(t *testing.T) {
 	var kept atomic.Value
 	kept.Store(time.Time{})
 	mux := http.NewServeMux()
-	mux.Handle("/", newCluster(t).server.Config.Handler)
 	mux.HandleFunc("POST "+repository.KeyPath, func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(repository.Keys{Keys: []string{key}})
 	})
@@ -36,10 +36,20 @@ func TestBackupIsEncryptedWithAnExportedKey(t *testing.T) {
 	})
 	server := httptest.NewServer(mux)
 	defer server.Close()
+	var said strings.Builder
+	run := func(args ...string) error {
+		cmd := BackupCommand(cmdutil.Deps{
+			Stdout: &said, Stderr: &said, Env: func(string) string { return "" }, Now: time.Now,
+			Logins: &login.Transport{Store: login.Store{Path: filepath.Join(t.TempDir(), "logins.json")}},
+		}, nil)
+		cmd.SetOut(&said)
+		cmd.SetErr(&said)
+		cmd.SetArgs(args)
+		return cmd.ExecuteContext(t.Context())
+	}
 	create := func(name string, flags ...string) (content []byte, err error) {
 		file := filepath.Join(dir, name)
-		args := []string{"admin", "backup", "create", file, "--master=" + server.Listener.Addr().String()}
-		err = executeWith(t, cli.Deps{}, append(args, flags...)...).err
+		err = run(append([]string{"create", file, "--master=" + server.Listener.Addr().String()}, flags...)...)
 		content, _ = os.ReadFile(file)
 		return content, err
 	}
@@ -59,8 +69,7 @@ func TestBackupIsEncryptedWithAnExportedKey(t *testing.T) {
 	if err := os.WriteFile(keys, []byte(strings.Repeat("6b", repository.KeyBytes)+"\n"+key+" \n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r := executeWith(t, cli.Deps{}, "admin", "backup", "verify", dir, "--passphrase-file="+keys)
-	if r.err != nil || !strings.Contains(r.stderr, "2002") {
-		t.Errorf("verify: %v, %s", r.err, r.stderr)
+	if err := run("verify", dir, "--passphrase-file="+keys); err != nil || !strings.Contains(said.String(), "20020101") {
+		t.Errorf("verify: %v, after:\n%s", err, &said)
 	}
 }
