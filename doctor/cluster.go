@@ -61,7 +61,7 @@ func (j *judge) cluster(c *Cluster) {
 	j.agents(c)
 	j.replicas(c)
 	j.versions(c.Daemons)
-	j.volumes(c.Volumes)
+	j.volumes(c.Volumes, c.Repository)
 }
 
 // repository reports a key for snapshots that nobody keeps, and backups of the masters that don't work. s may be nil.

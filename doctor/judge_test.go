@@ -234,6 +234,10 @@ var cases = []struct {
 	{"clear text", func(w *world) { w.Cluster.Encryption = "unavailable" }, "warning network.clear"},
 	{"two tunnel ports", func(w *world) { w.a2.Machine.Tunnel.Port = 4790 }, "failure tunnel.ports"},
 	{"one machine", withVolume(views.Volume{Protection: views.VolumeNoMachine, ByDefault: true}), "warning volume.no_machine"},
+	{"the one machine of a local cluster", func(w *world) {
+		withVolume(views.Volume{Protection: views.VolumeNoMachine, ByDefault: true})(w)
+		w.Cluster.Repository = &repository.Status{Local: true}
+	}, ""},
 	{"no space for snapshots", withVolume(views.Volume{Protection: views.VolumeNoSpace, ByDefault: true}), "warning volume.no_space"},
 	{"no freezer", withVolume(views.Volume{Protection: views.VolumeNoFreezer, ByDefault: true}), "warning volume.no_freezer"},
 	{"a volume that is bound to its machine", withVolume(views.Volume{Protection: views.VolumeSaved, ByDefault: true}), ""},

@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"strings"
 
+	"mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/views"
 )
 
 // volumes judges the snapshots and the copies of volumes. The volumes with default snapshots share one finding for each cause.
-func (j *judge) volumes(all []views.Volume) {
+func (j *judge) volumes(all []views.Volume, status *repository.Status) {
 	placed, protected := 0, 0
 	for _, v := range all {
 		title := v.Name + " of team " + v.Team
@@ -26,7 +27,8 @@ func (j *judge) volumes(all []views.Volume) {
 			j.add(Warning, "check.incomplete", "", v.ID, "the snapshots of the volume %s: their state is unknown", title)
 		}
 	}
-	for _, gap := range views.DefaultGaps(all, func(*views.Volume) bool { return true }) {
+	oneMachine := status != nil && status.Local || status.HasWarning(repository.OneMachineWarning) // intended, or reported already
+	for _, gap := range views.DefaultGaps(all, func(v *views.Volume) bool { return !oneMachine || v.Protection != views.VolumeNoMachine }) {
 		title := gap.Volumes[0].Name + " of team " + gap.Volumes[0].Team
 		if more := len(gap.Volumes) - 1; more > 0 {
 			title += ", and " + count(more, "more volume")

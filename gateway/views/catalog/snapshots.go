@@ -3,6 +3,7 @@ package catalog
 import (
 	"fmt"
 
+	"mezzo/api/mezzo/repository"
 	api "mezzo/api/mezzo/views"
 	"mezzo/api/mezzo/webhooks"
 )
@@ -10,9 +11,14 @@ import (
 // This file reports the volumes that default snapshots fail to protect. One cause, such as a full disk, usually hits many
 // of them, so they share one problem for each cause, and one alert.
 
-// addDefaultSnapshots adds the problems of the volumes that vis may see.
+// addDefaultSnapshots adds the problems of the volumes that vis may see. A lack of machines is none in `mezzo local`, and an
+// admin gets it together with the same problem of the masters' backups.
 func (all findings) addDefaultSnapshots(vis *Visibility, o ExternalState) {
-	for _, gap := range api.DefaultGaps(o.Volumes, func(v *api.Volume) bool { return vis.seesServicesOf(v.Team) }) {
+	oneMachine := o.Repository != nil && o.Repository.Local || vis.SeesAll() && o.Repository.HasWarning(repository.OneMachineWarning)
+	shown := func(v *api.Volume) bool {
+		return vis.seesServicesOf(v.Team) && (!oneMachine || v.Protection != api.VolumeNoMachine)
+	}
+	for _, gap := range api.DefaultGaps(o.Volumes, shown) {
 		v := gap.Volumes[0]
 		all.add(api.VolumeProblem, 0, string(v.Protection), func() api.Problem {
 			return api.Problem{

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/services"
 	api "mezzo/api/mezzo/views"
 	"mezzo/api/mezzo/webhooks"
@@ -34,5 +35,13 @@ func TestDefaultSnapshotsNeedAttentionOnce(t *testing.T) {
 	}
 	if got := Alerts(o, services.FailedJobs{}); len(got) != 1 || got[0].Verdict != webhooks.Bad {
 		t.Errorf("the alerts are %+v, want one bad one", got)
+	}
+	o.Repository = &repository.Status{Local: true}
+	if got := titles(admin()); !slices.Equal(got, want[1:]) {
+		t.Errorf("the user of a local cluster sees %q, want %q", got, want[1:])
+	}
+	o.Repository = &repository.Status{Warnings: []repository.Warning{{Kind: repository.OneMachineWarning, Message: "One machine"}}}
+	if got := titles(admin()); len(got) != 2 || slices.Contains(got, want[0]) {
+		t.Errorf("the admin of one machine sees %q, want that only once", got)
 	}
 }

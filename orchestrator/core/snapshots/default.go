@@ -125,6 +125,9 @@ func (cat *catalog) obstacle(v *volume) (api.ProtectionState, string) {
 	if !cat.hasOtherMachine(v) {
 		return api.NoMachine, noMachineText
 	}
+	if cat.Trouble.Failure == volumes.LongPause { // The next attempt will hardly do better, so nobody should wait for it.
+		return api.Overdue, cat.Trouble.Error
+	}
 	return lackOf(cat.Trouble.Failure), cat.Trouble.Error
 }
 
