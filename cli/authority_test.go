@@ -26,7 +26,7 @@ const rotatingAuthority = `{"type":"GET_AUTHORITY","get_authority":{"step":"intr
 func TestAuthority(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_GET_AUTHORITY, rotatingAuthority)
-	got := c.run("authority")
+	got := c.run("admin", "authority")
 	want := `AUTHORITY  EXPIRES     SIGNS  FINGERPRINT
 mezzo a    2046-01-19  yes    3F:0C
 mezzo b    never       no     A9:14
@@ -45,13 +45,13 @@ The next step waits for host4. If they never come back, leave them behind: mezzo
 
 	// Move next_step one hour into the future. The rotation now waits for that time, not for host4.
 	c.set(master.Call_GET_AUTHORITY, strings.Replace(rotatingAuthority, "1799999000000000000", "1800003600000000000", 1))
-	if got := c.run("authority"); !strings.Contains(got.stdout, "so that clients have time") || strings.Contains(got.stdout, "waits for") {
+	if got := c.run("admin", "authority"); !strings.Contains(got.stdout, "so that clients have time") || strings.Contains(got.stdout, "waits for") {
 		t.Errorf("before the notice ends:\n%s", got.stdout)
 	}
 
 	// Without a rotation, no machine counts as behind.
 	c.set(master.Call_GET_AUTHORITY, strings.Replace(rotatingAuthority, "introducing", "stable", 1))
-	if got := c.run("authority"); strings.Contains(got.stdout, "BEHIND") || strings.Contains(got.stdout, "rotated") {
+	if got := c.run("admin", "authority"); strings.Contains(got.stdout, "BEHIND") || strings.Contains(got.stdout, "rotated") {
 		t.Errorf("without a rotation:\n%s", got.stdout)
 	}
 }
@@ -61,31 +61,31 @@ The next step waits for host4. If they never come back, leave them behind: mezzo
 func TestAuthorityChanges(t *testing.T) {
 	c := newCluster(t)
 	c.set(master.Call_REVOKE_MACHINE, `{"type":"REVOKE_MACHINE","revoke_machine":{"machine":{"id":"u7","kind":"master","name":"h1:5050"}}}`)
-	if got := c.run("authority", "revoke", "h1:5050"); !strings.Contains(got.stdout, "master h1:5050 is revoked\n") ||
+	if got := c.run("admin", "authority", "revoke", "h1:5050"); !strings.Contains(got.stdout, "master h1:5050 is revoked\n") ||
 		!strings.Contains(got.stdout, "mezzo admin authority rotate --notice=0s") {
 		t.Errorf("revoke: %+v", got)
 	}
 	c.wantCalls(`type: REVOKE_MACHINE revoke_machine { machine: "h1:5050" }`)
 
 	// The notice period defaults to one day.
-	if got := c.run("authority", "rotate"); !strings.Contains(got.stdout, "the rotation has begun") {
+	if got := c.run("admin", "authority", "rotate"); !strings.Contains(got.stdout, "the rotation has begun") {
 		t.Errorf("rotate: %+v", got)
 	}
 	c.wantCalls(`type: ROTATE_AUTHORITY rotate_authority { skip_silent: false notice { seconds: 86400 } }`)
 
 	// The master rejects a second rotation with 409 Conflict.
 	c.refuse[master.Call_ROTATE_AUTHORITY] = "409 the certificate authority is being rotated already"
-	if got := c.run("authority", "rotate", "--notice=0s", "--skip-silent"); got.err == nil ||
+	if got := c.run("admin", "authority", "rotate", "--notice=0s", "--skip-silent"); got.err == nil ||
 		!strings.Contains(got.err.Error(), "rotated already") {
 		t.Errorf("rotate twice: %+v", got)
 	}
 	c.wantCalls(`type: ROTATE_AUTHORITY rotate_authority { skip_silent: true notice {} }`)
 
 	// Invalid command lines fail before any call is sent.
-	if got := c.run("authority", "rotate", "--notice=-1s"); got.err == nil || !strings.Contains(got.err.Error(), "can't be negative") {
+	if got := c.run("admin", "authority", "rotate", "--notice=-1s"); got.err == nil || !strings.Contains(got.err.Error(), "can't be negative") {
 		t.Errorf("a negative notice: %+v", got)
 	}
-	if got := c.run("authority", "revoke"); got.err == nil || !strings.Contains(got.err.Error(), "missing MACHINE") {
+	if got := c.run("admin", "authority", "revoke"); got.err == nil || !strings.Contains(got.err.Error(), "missing MACHINE") {
 		t.Errorf("revoke without an argument: %+v", got)
 	}
 	c.wantCalls()

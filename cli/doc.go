@@ -19,7 +19,7 @@
 //	127  the command does not exist
 //	130  the user interrupted it
 //
-// This package has the root command, with the help, the style and the old spellings of all commands. Each noun has a package:
+// This package has the root command, with the help and the style of all commands. Each noun has a package:
 //
 //	project    up, down, stop, start, pull, services, jobs, scale, restart, releases, rollback
 //	run        run, mpirun, queue
@@ -29,6 +29,7 @@
 //	role       roles with quota and weights, team usage
 //	framework  frameworks with explain
 //	cluster    doctor, network, ui, and admin with authority, backup, limits, profile and repository
+//	masterlog  admin replog and admin state, which also read the files and the private protocol of the masters
 //	auth       login, logout, context with kubeconfig, user, team, whoami, acl
 //
 // The packages describe, image, logs, registry, secret and selftest each have the command of that name. What they share is below internal:

@@ -388,7 +388,7 @@ func executeWith(t *testing.T, d cli.Deps, args ...string) result {
 	d.Logins = &login.Transport{Base: transportFor(t), Now: d.Now}
 	d.HTTP = &http.Client{Transport: d.Logins}
 	root.AddCommand(cli.Commands(d)...)
-	root.SetArgs(cli.Respell(root, args))
+	root.SetArgs(args)
 	root.SetOut(&stdout)
 	root.SetErr(&stderr)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // longer than `mezzo drain` waits for a missing move

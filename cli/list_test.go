@@ -264,7 +264,7 @@ func testOwnWrites(t *testing.T, c *largeCluster) {
 	want("agents MASTER", "DRAINING", true)
 
 	want("roles MASTER", "cpus:77", false)
-	want("quota set MASTER eng --limit=cpus:77", "cpus:77", true)
+	want("roles quota set MASTER eng --limit=cpus:77", "cpus:77", true)
 	want("roles MASTER", "cpus:77", true)
 }
 

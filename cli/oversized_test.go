@@ -14,7 +14,7 @@ func TestOversized(t *testing.T) {
 			"cpu_hours_per_day": 84.48, "gib_hours_per_day": 172.5},
 		{"team": "shop", "name": "render", "days": 1, "runs": 120, "reserved": {"cpus": 0, "mem_mb": 8192, "mem_limit_mb": 8192},
 			"used": {"cpus": 0.98, "mem_mb": 512}, "suggested": {"cpus": 0, "mem_mb": 704, "mem_limit_mb": 8192}, "gib_hours_per_day": 14.6}]}`
-	r := c.run("usage", "--oversized")
+	r := c.run("team", "usage", "--oversized")
 	for _, want := range []string{
 		"blog/web", "0.18 of 2", `reservations: {cpus: "0.24", memory: 416M}`, "120 runs", "GiB-h    --mem 704 --mem-limit 8192\n",
 	} {
@@ -25,7 +25,7 @@ func TestOversized(t *testing.T) {
 	if !strings.Contains(r.stderr, "2 more have too little data") {
 		t.Errorf("the list does not say what it leaves out:\n%s", r.stderr)
 	}
-	if r := c.run("usage", "--oversized", "--from", "2026-01-01"); r.err == nil {
+	if r := c.run("team", "usage", "--oversized", "--from", "2026-01-01"); r.err == nil {
 		t.Error("--from is ignored")
 	}
 }

@@ -74,10 +74,10 @@ func TestQuota(t *testing.T) {
 ROLE  GUARANTEE  LIMIT                   CONSUMED
 eng   cpus:2     cpus:4 gpus:0 mem:2GiB  cpus:2.125 mem:512MiB
 `
-	wantOutput(t, c.run("quota", "ls"), engTable+`ops   -          mem:0                   -
+	wantOutput(t, c.run("roles", "quota", "ls"), engTable+`ops   -          mem:0                   -
 `)
-	wantOutput(t, c.run("quota", "get", "eng"), engTable)
-	wantOutput(t, c.run("quota", "get", "ops", "-o", "json"), `
+	wantOutput(t, c.run("roles", "quota", "get", "eng"), engTable)
+	wantOutput(t, c.run("roles", "quota", "get", "ops", "-o", "json"), `
 {
   "role": "ops",
   "guarantee": {},
@@ -87,62 +87,62 @@ eng   cpus:2     cpus:4 gpus:0 mem:2GiB  cpus:2.125 mem:512MiB
   "consumed": {}
 }
 `)
-	if r := c.run("quota", "ls", "-o", "json"); !strings.HasPrefix(r.stdout, "[\n") {
+	if r := c.run("roles", "quota", "ls", "-o", "json"); !strings.HasPrefix(r.stdout, "[\n") {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
-	if r := c.run("quota"); r.err != nil || !strings.Contains(r.stdout, "mezzo roles quota set eng --limit=") {
+	if r := c.run("roles", "quota"); r.err != nil || !strings.Contains(r.stdout, "mezzo roles quota set eng --limit=") {
 		t.Errorf("without a subcommand: %v\n%s", r.err, r.stdout)
 	}
 	c.wantCalls()
 
 	// Omitting --guarantee or --limit keeps the current value, and passing an empty one removes it.
-	wantOutput(t, c.run("quota", "set", "eng", "--limit=cpus:20; mem:1.5GiB,gpus:0"), engTable)
+	wantOutput(t, c.run("roles", "quota", "set", "eng", "--limit=cpus:20; mem:1.5GiB,gpus:0"), engTable)
 	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng"
 		guarantees { key: "cpus" value { value: 2 } }
 		limits { key: "cpus" value { value: 20 } } limits { key: "mem" value { value: 1536 } } limits { key: "gpus" value { value: 0 } } } }`)
-	wantOutput(t, c.run("quota", "set", "eng", "--guarantee=", "--force"), engTable)
+	wantOutput(t, c.run("roles", "quota", "set", "eng", "--guarantee=", "--force"), engTable)
 	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: true quota_configs { role: "eng"
 		limits { key: "cpus" value { value: 4 } } limits { key: "mem" value { value: 2048 } } limits { key: "gpus" value { value: 0 } } } }`)
-	wantOutput(t, c.run("quota", "set", "new", "--guarantee=cpus:1", "--limit="), `
+	wantOutput(t, c.run("roles", "quota", "set", "new", "--guarantee=cpus:1", "--limit="), `
 ROLE  GUARANTEE  LIMIT  CONSUMED
 new   -          -      -
 `)
 	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "new" guarantees { key: "cpus" value { value: 1 } } } }`)
 
 	// rm sends a config without guarantees or limits.
-	wantOutput(t, c.run("quota", "rm", "eng", "ops"), "eng\tREMOVED\nops\tREMOVED\n")
+	wantOutput(t, c.run("roles", "quota", "rm", "eng", "ops"), "eng\tREMOVED\nops\tREMOVED\n")
 	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng" } quota_configs { role: "ops" } }`)
-	if r := c.run("quota", "rm", "eng", "-o", "json"); !strings.Contains(r.stdout, `"limit": {}`) {
+	if r := c.run("roles", "quota", "rm", "eng", "-o", "json"); !strings.Contains(r.stdout, `"limit": {}`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	c.wantCalls(`type: UPDATE_QUOTA update_quota { force: false quota_configs { role: "eng" } }`)
 
 	c.wantErrors([][2]string{
-		{"quota|set|eng", "set --guarantee, --limit or both; see `mezzo roles quota set --help`"},
-		{"quota|set|--limit=cpus:1", "missing ROLE: `mezzo roles` lists them"},
-		{"quota|set|eng|ops|--limit=cpus:1", `unexpected argument "ops"`},
-		{"quota|set|eng|--limit=20", `--limit: "20": want NAME:AMOUNT, as in 'cpus:10;mem:1GiB'`},
-		{"quota|set|eng|--limit=cpus:many", `--limit: cpus: "many" is not an amount`},
-		{"quota|set|eng|--limit=cpus:1GiB", `--limit: cpus: "1GiB" is not an amount`},
-		{"quota|set|eng|--limit=cpus:-1", "--limit: cpus: value -1 is negative"},
-		{"quota|set|eng|--guarantee=mem:NaN", "--guarantee: mem: value NaN is not a finite number"},
-		{"quota|set|eng|--guarantee=cpus:1;cpus:2", "--guarantee: cpus is specified more than once"},
-		{"quota|get|egn", `role "egn": has no quota; did you mean eng? ` + "`mezzo roles quota ls` lists all"},
-		{"quota|get|*", "`mezzo roles quota ls` lists all roles with a quota"},
-		{"quota|rm|eng|web", `role "web": has no quota`},
-		{"quota|rm", "missing ROLE"},
-		{"quota|sett", "no command `mezzo roles quota sett`; did you mean `mezzo roles quota set`?"},
-		{"quota|x", "no command `mezzo roles quota x`; available commands are get, ls, rm, set: see `mezzo roles quota --help`"},
+		{"roles|quota|set|eng", "set --guarantee, --limit or both; see `mezzo roles quota set --help`"},
+		{"roles|quota|set|--limit=cpus:1", "missing ROLE: `mezzo roles` lists them"},
+		{"roles|quota|set|eng|ops|--limit=cpus:1", `unexpected argument "ops"`},
+		{"roles|quota|set|eng|--limit=20", `--limit: "20": want NAME:AMOUNT, as in 'cpus:10;mem:1GiB'`},
+		{"roles|quota|set|eng|--limit=cpus:many", `--limit: cpus: "many" is not an amount`},
+		{"roles|quota|set|eng|--limit=cpus:1GiB", `--limit: cpus: "1GiB" is not an amount`},
+		{"roles|quota|set|eng|--limit=cpus:-1", "--limit: cpus: value -1 is negative"},
+		{"roles|quota|set|eng|--guarantee=mem:NaN", "--guarantee: mem: value NaN is not a finite number"},
+		{"roles|quota|set|eng|--guarantee=cpus:1;cpus:2", "--guarantee: cpus is specified more than once"},
+		{"roles|quota|get|egn", `role "egn": has no quota; did you mean eng? ` + "`mezzo roles quota ls` lists all"},
+		{"roles|quota|get|*", "`mezzo roles quota ls` lists all roles with a quota"},
+		{"roles|quota|rm|eng|web", `role "web": has no quota`},
+		{"roles|quota|rm", "missing ROLE"},
+		{"roles|quota|sett", "no command `mezzo roles quota sett`; did you mean `mezzo roles quota set`?"},
+		{"roles|quota|x", "no command `mezzo roles quota x`; available commands are get, ls, rm, set: see `mezzo roles quota --help`"},
 	})
 	c.wantCalls()
 
 	// The error suggests --force after 409 Conflict, but not after other failures.
 	c.refuse[master.Call_UPDATE_QUOTA] = "409 9 cpus would be guaranteed in all, the agents have 4"
 	c.wantErrors([][2]string{
-		{"quota|set|eng|--guarantee=cpus:9", "9 cpus would be guaranteed in all, the agents have 4; to set it anyway, add --force"},
+		{"roles|quota|set|eng|--guarantee=cpus:9", "9 cpus would be guaranteed in all, the agents have 4; to set it anyway, add --force"},
 	})
 	c.refuse[master.Call_UPDATE_QUOTA] = "no such role"
-	if r := c.run("quota", "set", "a b", "--limit=cpus:1"); r.code != 1 ||
+	if r := c.run("roles", "quota", "set", "a b", "--limit=cpus:1"); r.code != 1 ||
 		r.err.Error() != `set quota of role "a b": no such role` {
 		t.Errorf("after 404: got %v, want exit code 1 and no hint about --force", r.err)
 	}
@@ -158,19 +158,19 @@ ROLE  WEIGHT
 a=b   0.001
 eng   2.5
 `
-	wantOutput(t, c.run("weights", "ls"), table)
-	wantOutput(t, c.run("weights", "set", "eng=2.5", "ops=1", "a=b=0.001"), table+"ops   1\n")
+	wantOutput(t, c.run("roles", "weights", "ls"), table)
+	wantOutput(t, c.run("roles", "weights", "set", "eng=2.5", "ops=1", "a=b=0.001"), table+"ops   1\n")
 	c.wantCalls(`type: UPDATE_WEIGHTS update_weights {
 		weight_infos { role: "eng" weight: 2.5 } weight_infos { role: "ops" weight: 1 } weight_infos { role: "a=b" weight: 0.001 } }`)
-	if r := c.run("weights", "ls", "-o", "json"); !strings.Contains(r.stdout, `"weight": 2.5`) {
+	if r := c.run("roles", "weights", "ls", "-o", "json"); !strings.Contains(r.stdout, `"weight": 2.5`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	c.refuse[master.Call_UPDATE_WEIGHTS] = "weight is zero"
 	c.wantErrors([][2]string{
-		{"weights|set", "missing ROLE=WEIGHT: `mezzo roles weights ls` lists them"},
-		{"weights|set|eng", `set weight: "eng": want ROLE=WEIGHT, as in eng=2.5`},
-		{"weights|set|eng=much", `set weight: "eng=much": want ROLE=WEIGHT`},
-		{"weights|set|eng=0|ops=1", "set weight of eng, ops: weight is zero"},
+		{"roles|weights|set", "missing ROLE=WEIGHT: `mezzo roles weights ls` lists them"},
+		{"roles|weights|set|eng", `set weight: "eng": want ROLE=WEIGHT, as in eng=2.5`},
+		{"roles|weights|set|eng=much", `set weight: "eng=much": want ROLE=WEIGHT`},
+		{"roles|weights|set|eng=0|ops=1", "set weight of eng, ops: weight is zero"},
 	})
 }
 
@@ -240,7 +240,7 @@ func TestExplain(t *testing.T) {
 
 	// "offer constraints" comes first because it affects the most agents (8). Only its first three
 	// details get their own rows. m-S9 is not in agentList, so it is shown by ID.
-	wantOutput(t, c.run("explain", "spark"), `
+	wantOutput(t, c.run("frameworks", "explain", "spark"), `
 spark (m-0001) is ACTIVE and holds 1 offer, the oldest for 60s: cpus:2 mem:1536MiB.
 
 Role eng has 512MiB of 2GiB mem (25%), offers included; served before it: ops, web.
@@ -271,27 +271,27 @@ What to do:
   nothing left: add agents or end tasks; the master's --offer_timeout rescinds offers that a framework does not answer
 `)
 	c.wantCalls(`type: EXPLAIN explain { framework_id { value: "m-0001" } }`)
-	if r := c.run("explain", "m-0001", "--role=ops", "--agent=host2", "-o", "json"); !strings.Contains(r.stdout, `"why": "quota limit"`) {
+	if r := c.run("frameworks", "explain", "m-0001", "--role=ops", "--agent=host2", "-o", "json"); !strings.Contains(r.stdout, `"why": "quota limit"`) {
 		t.Errorf("unexpected result with -o json: %v\n%s", r.err, r.stdout)
 	}
 	c.wantCalls(`type: EXPLAIN explain { framework_id { value: "m-0001" } role: "ops" agent_id { value: "m-S1" } }`)
 
 	c.wantErrors([][2]string{
-		{"explain", "missing FRAMEWORK: `mezzo frameworks` lists them"},
-		{"explain|sprak", `framework "sprak": no such framework; did you mean spark? ` + "`mezzo frameworks` lists all"},
-		{"explain|web", `framework "web": no such framework; did you mean "mezzo run web"?`},
-		{"explain|nobody", `framework "nobody": no such framework; ` + "`mezzo frameworks` lists them"},
-		{"explain|m-", `framework "m-": matches several: m-0001, m-0002`},
-		{"explain|batch", `framework "batch": has ended`},
-		{"explain|spark|--role=egn", `framework "spark": is not subscribed in role "egn"; did you mean eng? its roles are eng, ops`},
-		{"explain|spark|--role=web", `framework "spark": is not subscribed in role "web"; its roles are eng, ops`},
-		{"explain|spark|--agent=host3", `agent "host3": no such agent; did you mean host1?`},
+		{"frameworks|explain", "missing FRAMEWORK: `mezzo frameworks` lists them"},
+		{"frameworks|explain|sprak", `framework "sprak": no such framework; did you mean spark? ` + "`mezzo frameworks` lists all"},
+		{"frameworks|explain|web", `framework "web": no such framework; did you mean "mezzo run web"?`},
+		{"frameworks|explain|nobody", `framework "nobody": no such framework; ` + "`mezzo frameworks` lists them"},
+		{"frameworks|explain|m-", `framework "m-": matches several: m-0001, m-0002`},
+		{"frameworks|explain|batch", `framework "batch": has ended`},
+		{"frameworks|explain|spark|--role=egn", `framework "spark": is not subscribed in role "egn"; did you mean eng? its roles are eng, ops`},
+		{"frameworks|explain|spark|--role=web", `framework "spark": is not subscribed in role "web"; its roles are eng, ops`},
+		{"frameworks|explain|spark|--agent=host3", `agent "host3": no such agent; did you mean host1?`},
 	})
 	// Only the master knows whether it has refused these roles.
 	c.wantCalls(`type: EXPLAIN explain { framework_id { value: "m-0001" } role: "egn" }`,
 		`type: EXPLAIN explain { framework_id { value: "m-0001" } role: "web" }`)
 	c.refuse[master.Call_EXPLAIN] = "rejected"
-	c.wantErrors([][2]string{{"explain|spark", "explain framework m-0001: rejected"}})
+	c.wantErrors([][2]string{{"frameworks|explain|spark", "explain framework m-0001: rejected"}})
 }
 
 // TestExplainEmpty checks that, in a cluster without agents, `mezzo frameworks explain` shows how to add one.
@@ -299,7 +299,7 @@ func TestExplainEmpty(t *testing.T) {
 	c := policyCluster(t)
 	c.set(master.Call_EXPLAIN,
 		`{"type":"EXPLAIN","explain":{"framework_id":{"value":"m-0002"},"name":"mezzo run web","offers_held":0,"standings":[{"role":"*"}]}}`)
-	wantOutput(t, c.run("explain", "m-0002"), `
+	wantOutput(t, c.run("frameworks", "explain", "m-0002"), `
 mezzo run web (m-0002) is ACTIVE and holds no offers.
 
 Role * has nothing; no role is served before it.
@@ -313,18 +313,18 @@ It gets nothing: no agent is registered: `+"`sudo mezzo token agent`"+` on a mas
 func TestCompletionOfNames(t *testing.T) {
 	c := policyCluster(t)
 	for _, tc := range []struct{ typed, want string }{
-		{"explain|MASTER_FLAG|", "m-0001\tspark\nm-0002\tmezzo run web\n:4\n"},
-		{"explain|MASTER_FLAG|m-0001|", ":4\n"},
-		{"explain|MASTER_FLAG|eng|--role|", "*\neng\nops\n:4\n"},
-		{"explain|MASTER_FLAG|spark|--agent|", "m-S0\thost1 ACTIVE\nm-S1\thost2 DEACTIVATED\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n"},
+		{"frameworks|explain|MASTER_FLAG|", "m-0001\tspark\nm-0002\tmezzo run web\n:4\n"},
+		{"frameworks|explain|MASTER_FLAG|m-0001|", ":4\n"},
+		{"frameworks|explain|MASTER_FLAG|eng|--role|", "*\neng\nops\n:4\n"},
+		{"frameworks|explain|MASTER_FLAG|spark|--agent|", "m-S0\thost1 ACTIVE\nm-S1\thost2 DEACTIVATED\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n"},
 		{"agents|deactivate|MASTER_FLAG|m-S0|", "m-S1\thost2 DEACTIVATED\nn-S2\ttwin ACTIVE\nn-S3\ttwin ACTIVE\n:4\n"},
 		{"agents|de", "deactivate\tKeep new tasks away from agents; running tasks continue\n:4\n"},
-		{"quota|set|MASTER_FLAG|", "*\neng\nops\n:4\n"},
-		{"quota|set|eng|--limit|", ":4\n"},
-		{"quota|get|MASTER_FLAG|", "eng\nops\n:4\n"},
-		{"quota|rm|MASTER_FLAG|eng|", "ops\n:4\n"},
-		{"weights|set|MASTER_FLAG|", "*=\neng=\nops=\n:6\n"},
-		{"weights|set|MASTER_FLAG|eng=2|", "*=\nops=\n:6\n"},
+		{"roles|quota|set|MASTER_FLAG|", "*\neng\nops\n:4\n"},
+		{"roles|quota|set|eng|--limit|", ":4\n"},
+		{"roles|quota|get|MASTER_FLAG|", "eng\nops\n:4\n"},
+		{"roles|quota|rm|MASTER_FLAG|eng|", "ops\n:4\n"},
+		{"roles|weights|set|MASTER_FLAG|", "*=\neng=\nops=\n:6\n"},
+		{"roles|weights|set|MASTER_FLAG|eng=2|", "*=\nops=\n:6\n"},
 	} {
 		args := append([]string{"__complete"}, strings.Split(strings.ReplaceAll(tc.typed, "MASTER_FLAG", "--master="+c.addr()), "|")...)
 		if r := execute(t, nil, args...); r.stdout != tc.want {

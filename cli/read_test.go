@@ -217,7 +217,7 @@ func TestServerIsNotMaster(t *testing.T) {
 	agent.Handle("/api/v1", c.server.Config.Handler)
 	server := httptest.NewServer(agent)
 	defer server.Close()
-	for _, line := range []string{"weights ls", "agents", "logs web"} {
+	for _, line := range []string{"roles weights ls", "agents", "logs web"} {
 		r := execute(t, nil, append(strings.Fields(line), "--master="+server.Listener.Addr().String())...)
 		if !strings.Contains(fmt.Sprint(r.err), "is not a master") {
 			t.Errorf("%s: got error %v, want 'is not a master'", line, r.err)
@@ -371,8 +371,8 @@ func TestCompletion(t *testing.T) {
 func TestConnectionRefused(t *testing.T) {
 	addr := testenv.FreeAddr()
 	for _, args := range [][]string{
-		{"ps"}, {"top", "--once"}, {"agents"}, {"frameworks"}, {"roles"}, {"quota", "ls"}, {"explain", "x"},
-		{"weights", "set", "a=1"}, {"logs", "x"}, {"kill", "x"}, {"run", "--image=x"},
+		{"ps"}, {"top", "--once"}, {"agents"}, {"frameworks"}, {"roles"}, {"roles", "quota", "ls"}, {"frameworks", "explain", "x"},
+		{"roles", "weights", "set", "a=1"}, {"logs", "x"}, {"kill", "x"}, {"run", "--image=x"},
 	} {
 		r := execute(t, nil, append(args, "--master="+addr)...)
 		message := "no master answers at " + addr + " (connect: connection refused): start one with `sudo mezzo local`"

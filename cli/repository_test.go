@@ -42,7 +42,7 @@ func TestKeyIsKeptOnlyAfterItWasWritten(t *testing.T) {
 			t.Fatal(err)
 		}
 		confirmed.Store(false)
-		r := executeWith(t, cli.Deps{Stdout: out}, strings.Fields("repository key "+c.flags+" --master="+server.Listener.Addr().String())...)
+		r := executeWith(t, cli.Deps{Stdout: out}, strings.Fields("admin repository key "+c.flags+" --master="+server.Listener.Addr().String())...)
 		if err := out.Close(); err != nil || confirmed.Load() != c.kept || c.path == file && r.err != nil {
 			t.Errorf("%+v: confirmed: %t; %v, %v, %s", c, confirmed.Load(), err, r.err, r.stderr)
 		}
@@ -66,7 +66,7 @@ func TestRevocationNamesTheCredentials(t *testing.T) {
 		mux.Handle("/", cluster.server.Config.Handler)
 		mux.HandleFunc("GET "+repository.Path, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.status) })
 		server := httptest.NewServer(mux)
-		r := executeWith(t, cli.Deps{}, strings.Fields("authority revoke u7 "+c.flags+" --master="+server.Listener.Addr().String())...)
+		r := executeWith(t, cli.Deps{}, strings.Fields("admin authority revoke u7 "+c.flags+" --master="+server.Listener.Addr().String())...)
 		t.Cleanup(server.Close)
 		if r.err != nil || !strings.Contains(r.stdout+r.stderr, c.want) || c.flags != "" && !json.Valid([]byte(r.stdout)) {
 			t.Errorf("%s: got %+v, want %q", c.status, r, c.want)

@@ -142,9 +142,9 @@ func TestRunSize(t *testing.T) {
 	}
 }
 
-// TestRunPreemptible checks that the master can tell a missing flag from --preemptible=false, and that the old spelling works.
+// TestRunPreemptible checks that the master can tell a missing flag from --preemptible=false.
 func TestRunPreemptible(t *testing.T) {
-	flags := map[string]*bool{"-q": nil, "--preemptible": new(true), "--revocable": new(true), "--preemptible=false": new(false)}
+	flags := map[string]*bool{"-q": nil, "--preemptible": new(true), "--preemptible=false": new(false)}
 	for flag, want := range flags {
 		c := jobCluster(t, func(j *fakeJob) { j.launch().send("finished", nil) })
 		c.run("run", "--image=x", flag, "--")

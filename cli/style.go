@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -117,7 +116,6 @@ func applyStyle(c *cobra.Command) {
 	own, hasOneHelp := c.Flags().GetNormalizeFunc(), c.Flags().Lookup(cmdutil.HelpAllFlag) == nil
 	c.Flags().SetNormalizeFunc(func(f *pflag.FlagSet, name string) pflag.NormalizedName {
 		name = strings.ReplaceAll(name, "_", "-")
-		name = cmp.Or(renamedFlags[name], name)
 		if name == cmdutil.HelpAllFlag && hasOneHelp {
 			name = "help"
 		}

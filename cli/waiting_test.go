@@ -66,11 +66,11 @@ func TestWaitingTasks(t *testing.T) {
 		wantOutput(t, c.run("ps"), `
 TASK        STATE    AGE  CPUS  MEM    AGENT  MESSAGE
 web-aaaaaa  WAITING  10s  1     32MiB  -      `+tc.want+"\n")
-		if r := c.run("explain", "web"); !strings.Contains(r.stdout, "\nIt waits for cpus:1 mem:32MiB: "+tc.want+".\n") {
+		if r := c.run("frameworks", "explain", "web"); !strings.Contains(r.stdout, "\nIt waits for cpus:1 mem:32MiB: "+tc.want+".\n") {
 			t.Errorf("explain: %v\n%s", r.err, r.stdout)
 		}
 		// If a quota limit is the cause, the advice is about the limit, and not about the declined offer.
-		_, todo, _ := strings.Cut(c.run("explain", "web").stdout, "What to do:\n")
+		_, todo, _ := strings.Cut(c.run("frameworks", "explain", "web").stdout, "What to do:\n")
 		if byQuota := tc.roles != noQuota; strings.Contains(todo, "quota limit:") != byQuota || strings.Contains(todo, "declined") == byQuota {
 			t.Errorf("%s: the advice is:\n%s", tc.want, todo)
 		}

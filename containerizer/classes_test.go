@@ -46,7 +46,7 @@ var optionClasses = map[string]string{
 		"network-alias no-healthcheck publish pull quiet read-only restart rm runtime shm-size stop-signal stop-timeout sysctl tmpfs " +
 		"health-interval health-retries health-start-interval health-start-period health-timeout " +
 		"blkio-weight blkio-weight-device device-read-bps device-read-iops device-write-bps device-write-iops " +
-		"cpuset-cpus domainname tty unset-env userns volume-driver workdir wrapper needs-agent-0.3",
+		"cpuset-cpus domainname tty unset-env userns volume-driver workdir wrapper",
 }
 
 var refusedObject = regexp.MustCompile(`may not (?:use_host for features "(\w+)[":]|run_tasks)`)

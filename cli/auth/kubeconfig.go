@@ -119,9 +119,8 @@ func kubeUser(l login.Login, team string, embed bool) (kubeFields, error) {
 	if l.Name == "" {
 		other["value"] = strings.Join(l.Masters, ",")
 	}
-	// This is the command's old spelling, which 0.3.0 writes too. Stored kubeconfigs depend on its row in cmdutil.Renamed.
 	return kubeFields{"exec": kubeFields{
-		"apiVersion": execVersion, "command": program, "args": []string{"kubeconfig", "--credential", "--team=" + team},
+		"apiVersion": execVersion, "command": program, "args": []string{"context", "kubeconfig", "--credential", "--team=" + team},
 		"env": []kubeFields{target, other}, "interactiveMode": "Never",
 	}}, nil
 }

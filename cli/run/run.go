@@ -86,7 +86,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	s.queue.add(f)
 	cmd.Flags().Bool("build", false, "build the image of SERVICE, even if its sources are the same or it can be pulled")
 	cmdutil.AcceptFlags(cmd, "remove-orphans")
-	f.SetNormalizeFunc(runFlagNames)
+	f.SetNormalizeFunc(cmdutil.TerminalFlagNames)
 	cmdutil.SplitHelp(cmd, commonFlags, cmdutil.FullHelp{Long: runFullLong, Example: runFullExample, Groups: flagGroups})
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: cmdutil.FlagError(c, err)}
@@ -122,14 +122,6 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		return nil
 	}
 	return cmd
-}
-
-// runFlagNames resolves the other spellings of flags. --revocable is an old one.
-func runFlagNames(f *pflag.FlagSet, name string) pflag.NormalizedName {
-	if name == "revocable" {
-		return "preemptible"
-	}
-	return cmdutil.TerminalFlagNames(f, name)
 }
 
 // runSpec is the command line of `mezzo run`, not parsed yet.

@@ -22,7 +22,7 @@ func TestCommands(t *testing.T) {
 		{"acl actions", 0, "ACTION"},
 		{"master --work_dir=/tmp/m", 1, "`mezzo master` needs Linux"},
 		{"agent", 1, "`mezzo agent` needs Linux"},
-		{"replog status", 1, "`mezzo admin replog` needs Linux"},
+		{"admin replog status", 1, "`mezzo admin replog` needs Linux"},
 	} {
 		var out strings.Builder
 		code := run(strings.Fields(c.line), cli.Deps{Env: env, Stdout: &out, Stderr: &out})

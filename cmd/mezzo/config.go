@@ -163,7 +163,6 @@ type configVerdict struct {
 	Daemon   authority.Kind `json:"daemon"`
 	Files    []string       `json:"files"`
 	Problems []string       `json:"problems"`
-	Warnings []string       `json:"warnings,omitempty"` // they don't keep the daemon from starting
 }
 
 func configCheckCommand(p process) *cobra.Command {
@@ -190,7 +189,7 @@ func configCheckCommand(p process) *cobra.Command {
 			}
 			set, err := o.load(p, k)
 			verdicts = append(verdicts, configVerdict{
-				Daemon: k, Files: append([]string{}, set.Files()...), Problems: errorLines(err), Warnings: set.Warnings(),
+				Daemon: k, Files: append([]string{}, set.Files()...), Problems: errorLines(err),
 			})
 		}
 		if len(verdicts) == 0 {
@@ -221,9 +220,6 @@ func errorLines(err error) []string {
 func printVerdicts(p process, verdicts []configVerdict, format string) (err error) {
 	var text strings.Builder
 	for _, v := range verdicts {
-		for _, warning := range v.Warnings {
-			fmt.Fprintf(&text, "%s: warning: %s\n", v.Daemon, warning)
-		}
 		for _, problem := range v.Problems {
 			fmt.Fprintf(&text, "%s: %s\n", v.Daemon, problem)
 			err = &cli.ExitError{Code: 1}

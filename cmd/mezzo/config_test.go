@@ -19,7 +19,6 @@ func TestConfigCommands(t *testing.T) {
 		{"show master --all -o json", "zk=zk://u:s3cret@h/m\nquorum=1", 0, []string{`"value": "***"`, `"source": "default"`}},
 		{"check master", "clustr=x\ncluster=a #b", 1, []string{"a.conf line 1: unknown flag", "\nmaster: DIR/f.d/a.conf line 2: #"}},
 		{"check master", "quorum=2\nip=x\nacls=DIR/f\nstate_access=DIR/none", 1, []string{"--quorum", `ip "x"`, "acls:", "DIR/none"}},
-		{"check agent", "disk_holdback=4GB", 0, []string{"agent: warning: DIR/f.d/a.conf line 1: the setting disk_holdback was", "agent: ok"}},
 		{"show master", "uploads_gc_delay=2hrs", 0, []string{"uploads_gc_delay  2hrs"}}, // a hidden flag is shown if it is set
 		{"check agent", "", 0, []string{"agent: ok"}},
 		{"check agent -o json", "resources=cpus\nattributes=a\nmaster=ftp://x\njoin=s3cret", 1,

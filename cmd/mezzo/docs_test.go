@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"mezzo/cli"
 )
 
 // commandLinePattern matches a mezzo command in an indented Markdown code block, also after a prompt such as "h1$ ",
@@ -64,7 +62,7 @@ func TestQuotedCommandsExist(t *testing.T) {
 		}
 		text, err := os.ReadFile(path)
 		for _, m := range quoted.FindAllSubmatch(text, -1) {
-			if c, _, _ := root.Find(cli.Respell(root, []string{string(m[1])})); c == root {
+			if c, _, _ := root.Find([]string{string(m[1])}); c == root {
 				t.Errorf("%s quotes `mezzo %s`, which is no command", path, m[1])
 			} else if next := subcommand.Find(m[2]); string(m[1]) == "admin" && next != nil {
 				if sub, _, _ := c.Find(strings.Fields(string(next))); sub == c {
@@ -86,7 +84,7 @@ func checkCommandLine(args []string) string {
 		args = args[2:]
 	}
 	root := rootCommand(process{args: args, stdout: &out, stderr: &out})
-	c, rest, err := root.Find(cli.Respell(root, args))
+	c, rest, err := root.Find(args)
 	if err != nil {
 		return err.Error()
 	}

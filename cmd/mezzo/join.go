@@ -19,6 +19,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/wire/routes"
 	"mezzo/cli"
+	"mezzo/cli/masterlog"
 	"mezzo/cli/setup"
 	"mezzo/client/election"
 	"mezzo/doctor/examine"
@@ -226,8 +227,8 @@ func newSetupMachine(p process) *setup.Machine {
 		},
 		Replicas: func(ctx context.Context, addr string, own *authority.Identity) (replicas []setup.Replica) {
 			credentials := channel.Credentials(func() *authority.Identity { return own }, authority.Master)
-			l := onlineLog{addrs: []string{addr}, credentials: []grpc.DialOption{grpc.WithTransportCredentials(credentials)}}
-			all, _ := l.status(ctx) // problems are in the rows
+			l := masterlog.Online{Addrs: []string{addr}, Credentials: []grpc.DialOption{grpc.WithTransportCredentials(credentials)}}
+			all, _ := l.Status(ctx) // problems are in the rows
 			for _, s := range all {
 				replicas = append(replicas, setup.Replica{Addr: s.Addr, Role: s.Role, End: s.End, Voters: s.Voters, Learners: s.Learners})
 			}

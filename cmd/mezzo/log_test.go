@@ -69,24 +69,24 @@ func TestLog(t *testing.T) {
 	online := " --master=" + addr
 	// Setting weights appends one entry to the replicated log. It writes a variable for each role,
 	// named registry/role/ plus the URL-escaped role.
-	expectOutput(t, "weights set web=2.5 a/b=3"+online, "web")
-	expectOutput(t, "replog status"+online, addr+"  leads", "any 1 of "+addr+" form a quorum")
-	expectOutput(t, "replog status -o json"+online, `"role": "leads"`)
-	expectOutput(t, "replog read"+online, "put registry/role/web")
-	expectOutput(t, "replog read -o json"+online, `"kind":"data"`)
-	expectOutput(t, "state ls registry/role/"+online, "registry/role/a%2Fb", "registry/role/web")
-	expectOutput(t, "state ls -o json nothing/"+online, "[]")
-	expectOutput(t, "state get registry/role/web"+online, `"weight"`)
-	expectError(t, "state get registry/role/none"+online, `there is no variable "registry/role/none"`)
-	expectUsesContext(t, addr, "state ls", "state get registry/role/web", "replog read")
+	expectOutput(t, "roles weights set web=2.5 a/b=3"+online, "web")
+	expectOutput(t, "admin replog status"+online, addr+"  leads", "any 1 of "+addr+" form a quorum")
+	expectOutput(t, "admin replog status -o json"+online, `"role": "leads"`)
+	expectOutput(t, "admin replog read"+online, "put registry/role/web")
+	expectOutput(t, "admin replog read -o json"+online, `"kind":"data"`)
+	expectOutput(t, "admin state ls registry/role/"+online, "registry/role/a%2Fb", "registry/role/web")
+	expectOutput(t, "admin state ls -o json nothing/"+online, "[]")
+	expectOutput(t, "admin state get registry/role/web"+online, `"weight"`)
+	expectError(t, "admin state get registry/role/none"+online, `there is no variable "registry/role/none"`)
+	expectUsesContext(t, addr, "admin state ls", "admin state get registry/role/web", "admin replog read")
 	// Nothing listens on 127.0.0.1:1.
 	expectError(t, "replog add 127.0.0.1:1"+online, "which never contacted the leader")
 	expectError(t, "replog rm "+addr+online, "the only member")
 	expectError(t, "replog rm h9"+online, "which is not a member")
-	expectError(t, "replog status --output=xml"+online, "want table or json")
-	expectError(t, "replog read --dir=/x"+online, "can't be combined with --master")
-	expectError(t, "replog read --master=127.0.0.1:1", "127.0.0.1:1")
-	expectOutput(t, "replog status --master=127.0.0.1:1", "unreachable")
+	expectError(t, "admin replog status --output=xml"+online, "want table or json")
+	expectError(t, "admin replog read --dir=/x"+online, "can't be combined with --master")
+	expectError(t, "admin replog read --master=127.0.0.1:1", "127.0.0.1:1")
+	expectOutput(t, "admin replog status --master=127.0.0.1:1", "unreachable")
 	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
@@ -94,24 +94,24 @@ func TestLog(t *testing.T) {
 	// The log on disk contains the entry of the term, the one with the weights, and those that the leader has had time to write
 	// by itself. "end" is the position after them.
 	offline := " --dir=" + dir
-	_, verdict, _ := runMezzo(t, "replog", "verify", "--dir="+dir)
+	_, verdict, _ := runMezzo(t, "admin", "replog", "verify", "--dir="+dir)
 	var count, last int
 	if _, err := fmt.Sscanf(verdict, "sound: %d positions from 1 to %d in 1 segments", &count, &last); err != nil || count < 2 || last != count {
-		t.Errorf("mezzo replog verify prints %q", verdict)
+		t.Errorf("mezzo admin replog verify prints %q", verdict)
 	}
-	expectOutput(t, "replog status"+offline, "not running")
-	expectOutput(t, "replog status -o json"+offline, fmt.Sprintf(`"end": %d`, last+1))
-	expectOutput(t, "replog dump"+offline, "position 1, ballot", "state: promised")
-	expectOutput(t, "replog read"+offline, "put registry/role/web")
+	expectOutput(t, "admin replog status"+offline, "not running")
+	expectOutput(t, "admin replog status -o json"+offline, fmt.Sprintf(`"end": %d`, last+1))
+	expectOutput(t, "admin replog dump"+offline, "position 1, ballot", "state: promised")
+	expectOutput(t, "admin replog read"+offline, "put registry/role/web")
 	// The master stopped before it recorded that the entry is chosen (final), so `state get` ignores it.
-	expectError(t, "state get registry/role/web"+offline, "on are left out")
+	expectError(t, "admin state get registry/role/web"+offline, "on are left out")
 	expectError(t, "replog verify --dir="+t.TempDir(), "has no log")
 	expectError(t, "replog verify", `required flag(s) "dir"`)
 
 	// The weights survive a restart.
 	r = startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+dir)
 	r.get(t, addr, "/state", &struct{}{})
-	expectOutput(t, "weights ls"+online, "web  ", "2.5", "a/b")
+	expectOutput(t, "roles weights ls"+online, "web  ", "2.5", "a/b")
 	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
@@ -137,7 +137,7 @@ func TestLogInitialize(t *testing.T) {
 	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
-	expectError(t, "replog initialize --dir="+dir, "already contains a log")
+	expectError(t, "admin replog initialize --dir="+dir, "already contains a log")
 }
 
 // waitForLog waits until the daemon's stderr contains the given words.

@@ -18,6 +18,7 @@
 package main
 
 import (
+	"encoding/json"
 	"io"
 	"os"
 	"path/filepath"
@@ -29,6 +30,7 @@ import (
 	"mezzo/agent/volume/operation/worker"
 	"mezzo/cli"
 	"mezzo/cli/cluster"
+	"mezzo/cli/masterlog"
 	"mezzo/cmd/internal/program"
 	_ "mezzo/internal/startheap" // saves each command three garbage collections
 	"mezzo/internal/tasktool"
@@ -95,8 +97,10 @@ func rootCommand(p process) *cobra.Command {
 		newAgent(p, "mezzo agent").command("agent", "Run an agent"),
 		newLocal(p, "mezzo local").command("local", "Start a cluster on this machine, to try mezzo"),
 	}
+	logDeps := masterlog.Deps{Deps: d, Credentials: localCredentials}
 	admin := []*cobra.Command{
-		cluster.BackupCommand(d, restoreBackup), logCommand(p, d), stateCommand(p, d), prepareShutdownCommand(p), cleanupCommand(p),
+		cluster.BackupCommand(d, restoreBackup), masterlog.Command(logDeps), masterlog.StateCommand(logDeps),
+		prepareShutdownCommand(p), cleanupCommand(p),
 	}
 	return program.Root(d, versionText(), top, admin)
 }
@@ -110,4 +114,10 @@ func lookupEnv(environ []string, name string) (value string) {
 		}
 	}
 	return value
+}
+
+func printJSON(w io.Writer, v any) error {
+	e := json.NewEncoder(w)
+	e.SetIndent("", "  ")
+	return e.Encode(v)
 }

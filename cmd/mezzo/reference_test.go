@@ -3,14 +3,11 @@ package main
 import (
 	"flag"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 
-	"mezzo/cli"
 	"mezzo/internal/testenv"
 )
 
@@ -28,12 +25,6 @@ func TestCommandReference(t *testing.T) {
 			}
 		}
 	}
-	var renamed []string
-	for _, old := range slices.Sorted(maps.Keys(cli.Renamed)) {
-		renamed = append(renamed, "`"+old+"` (`"+cli.Renamed[old]+"`)")
-	}
-	b.WriteString("\n## Old spellings\n\nThese old spellings still work; the current ones are in parentheses: " +
-		strings.Join(renamed, ", ") + ".\n")
 	testenv.Generated(t, "../../docs/reference/commands.md", "./cmd/mezzo", b.String()+"\n", *update)
 }
 

@@ -55,9 +55,6 @@ func newService(p process, name, about string) *service {
 		"Directory for a copy of the log: at most 5 files of 100 MB. GET /files/read returns it.")
 	s.flags.Path(&s.file.external, "external_log_file",
 		"File in which another program keeps the log. GET /files/read returns it.")
-	for name, instead := range removedSettings {
-		s.flags.Removed(name, instead)
-	}
 	return s
 }
 
@@ -117,9 +114,6 @@ func (s *service) main(args []string) int {
 	ignored = withoutKnownVariables(ignored)
 	if len(ignored) > 0 {
 		log.Warn("ignored environment variables: no flag has these names", "variables", ignored)
-	}
-	for _, warning := range s.flags.Warnings() {
-		log.Warn(warning)
 	}
 	log.Info("starting", "program", s.name, "version", versionText(), changedFlags(s.flags))
 	ctx, cancel := context.WithCancel(context.Background())

@@ -30,7 +30,7 @@ var withoutJSON = []string{
 	"login", "logout", "context use", "context rename", "context rm", "context ca", "team use", "token", "admin prepare-shutdown",
 }
 
-// walkCommands calls visit for each command below c, with a name such as "quota set".
+// walkCommands calls visit for each command below c, with a name such as "roles quota set".
 func walkCommands(c *cobra.Command, visit func(name string, c *cobra.Command)) {
 	for _, sub := range c.Commands() {
 		visit(strings.TrimPrefix(sub.CommandPath(), "mezzo "), sub)
@@ -131,8 +131,8 @@ func exampleProblems(c *cobra.Command) (problems []string) {
 // TestNounsList checks that all spellings of a noun's list do the same. Here they all ask a master that is down.
 func TestNounsList(t *testing.T) {
 	for _, noun := range []string{
-		"service", "job", "task", "volume", "secret", "image", "network", "user", "acl", "role", "framework", "node",
-		"role quota", "role weight", "team webhook", "quota", "weight", "webhook",
+		"service", "task", "volume", "secret", "image", "network", "user", "acl", "role", "framework", "node",
+		"role quota", "role weight", "team webhook",
 	} {
 		for _, form := range []string{noun, noun + "s", noun + " ls", noun + "s ls", noun + " list"} {
 			code, out := output("mezzo " + form + " -o json --master=127.0.0.1:1")

@@ -35,8 +35,8 @@ func TestWorkDirOfDevelopmentBuild(t *testing.T) {
 		{"agent --insecure --master=127.0.0.1:1 --port=0 --work_dir=", "meta/tasks.db"},
 		{"agent --insecure --master=127.0.0.1:1 --recover=moved --work_dir=", "meta/identity.json"},
 		{"local --agents=0 --port=0 --work_dir=", "master/log/0000000000000001.seg"},
-		{"replog recover --dir=", "log/0000000000000001.seg"},
-		{"replog initialize --dir=", "log/0000000000000001.seg"},
+		{"admin replog recover --dir=", "log/0000000000000001.seg"},
+		{"admin replog initialize --dir=", "log/0000000000000001.seg"},
 	} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, row.file)

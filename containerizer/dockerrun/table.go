@@ -179,11 +179,6 @@ var table = []Option{
 	},
 	{Names: []string{"name"}, Text: agentChoosesNames},
 	{
-		Names: []string{"needs-agent-0.3"},
-		Text:  "only in mezzo: has no effect; masters of release 0.3.0 set it",
-		parse: oneOf("true"),
-	},
-	{
 		Names: []string{"network", "net"},
 		Text:  "`host`; `none` for only the loopback device; or a network to join: `bridge` or `mezzo`, `mezzo/NAME`, or a CNI network",
 		parse: parseNetwork,

@@ -15,5 +15,4 @@
 //
 // An unknown flag is an error on the command line and in the file. In the environment it
 // is only reported, because Mesos also passes MESOS_* variables to tasks and libraries.
-// A flag that an earlier release had is ignored with a warning: see Set.Removed.
 package flags

@@ -106,9 +106,6 @@ func (s *Set) parseText(path, text string, values map[string]source) (problems [
 			continue
 		}
 		where := fmt.Sprintf("%s line %d", path, i+1)
-		if key, _, _ := strings.Cut(line, "="); s.skipRemoved(strings.TrimSpace(key), where) {
-			continue
-		}
 		name, value, err := s.parseLine(line)
 		switch {
 		case err != nil:

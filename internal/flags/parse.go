@@ -114,12 +114,6 @@ func (s *Set) parseArgs(args []string) (map[string]source, error) {
 			return nil, fmt.Errorf("argument %q: want --name=value: %w", arg, errs.Invalid)
 		}
 		word, value, hasValue := strings.Cut(text, "=")
-		if s.skipRemoved(strings.TrimPrefix(word, "no-"), "flag --"+word) {
-			if !hasValue && len(args) > 0 && !strings.HasPrefix(args[0], "--") {
-				args = args[1:] // the value in "--name value"
-			}
-			continue
-		}
 		name, f := s.lookup(word)
 		if f == nil {
 			// The word may still be the --no-name form of a boolean flag.
@@ -160,7 +154,7 @@ func (s *Set) parseEnv(environ []string) (vars map[string]source, ignored []stri
 		for _, v := range environ {
 			key, value, _ := strings.Cut(v, "=")
 			rest, hasPrefix := strings.CutPrefix(key, prefix)
-			if !hasPrefix || value == "" || s.skipRemoved(strings.ToLower(rest), "variable "+key) {
+			if !hasPrefix || value == "" {
 				continue
 			}
 			name, f := s.lookup(strings.ToLower(rest))

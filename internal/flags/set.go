@@ -21,8 +21,6 @@ type Set struct {
 	files   []string          // the files that Parse has read
 	assumed map[string]string // path → text of the drop-in that Assume has named
 
-	removed  map[string]string // name of a removed flag → what the program does instead
-	warnings []string          // about the removed flags that Parse has found
 }
 
 // entry is a registered flag.
@@ -41,7 +39,7 @@ type entry struct {
 
 // New returns a Set with only the flag --config.
 func New() *Set {
-	s := &Set{flags: make(map[string]*entry), aliases: make(map[string]string), removed: make(map[string]string)}
+	s := &Set{flags: make(map[string]*entry), aliases: make(map[string]string)}
 	s.Path(&s.config, "config", "File with flags, one name=value per line. The files FILE.d/*.conf override it, and flags on the "+
 		"command line and in the environment override both.")
 	return s

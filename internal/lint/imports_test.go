@@ -84,6 +84,8 @@ var importRules = []importRule{
 	{"cli", []string{"client/...", "containerizer/dockerrun", "doctor", "doctor/bundle", "doctor/survey"},
 		"user commands use the public HTTP API alone"},
 	{"cli/internal/output", nil, "formatting makes no requests"},
+	{"cli/masterlog", []string{"cli/internal/...", "client/...", "master/registry", "replog/..."},
+		"the log is read and repaired without a running master"},
 	{"cli/setup", []string{"access/authority", "access/enroll", "access/socket", "client/..."},
 		"a machine is set up through the daemons' files and ports alone"},
 	{"test/e2e", []string{"test/...", "client/...", "images/imagetest/..."}, "end-to-end tests see the product from outside"},

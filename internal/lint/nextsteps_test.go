@@ -23,7 +23,7 @@ var notForMembers = []string{
 	"agent/httpapi/page.go", // "mezzo agent" is the title of that page
 	// They need root on a machine of the cluster.
 	"cmd/mezzo/", "cli/setup/", "replog/", "access/authority/", "access/enroll/", "internal/workformat/", "master/roster/machine.go",
-	"api/mezzo/backup/", "orchestrator/core/oldrecords.go",
+	"cli/masterlog/", "api/mezzo/backup/", "orchestrator/core/oldrecords.go",
 	// They answer or explain only the commands of operators and admins.
 	"master/history/pause.go", "backup/restore.go", "backup/repository/change.go", "api/mezzo/repository/key.go", "api/mezzo/machines/",
 	"gateway/machines/", "master/core/drain.go", "access/directory/files.go", "access/directory/state.go", "access/directory/teams.go",

@@ -7,7 +7,7 @@ case $1 in remove | purge | 0) ;; *) exit 0 ;; esac
 if [ "$1" = purge ]; then
 	kept=/usr/lib/mezzo-removed # see preremove.sh
 	if [ -x $kept/mezzo ]; then
-		$kept/mezzo cleanup --stop-tasks --config=$kept/agent.conf || echo "mezzo: a reboot undoes the remaining changes." >&2
+		$kept/mezzo admin cleanup --stop-tasks --config=$kept/agent.conf || echo "mezzo: a reboot undoes the remaining changes." >&2
 	fi
 	rm -rf $kept
 	# Only the files of `mezzo init` and `mezzo join` go. They may be all that says where the data are.

@@ -7,7 +7,7 @@ systemctl --quiet disable mezzo-agent.service mezzo-master.service || true # fai
 [ -d /run/systemd/system ] || exit 0
 
 systemctl stop mezzo-agent.service mezzo-master.service
-mezzo cleanup && exit 0
+mezzo admin cleanup && exit 0
 
 # A removal stops no task, so the cleanup must wait. A purge comes after the program and agent.conf are gone, so both are kept.
 kept=/usr/lib/mezzo-removed
@@ -19,5 +19,5 @@ ln -s /etc/mezzo/agent.conf.d $kept/agent.conf.d
 cat >&2 <<END
 mezzo: running tasks continue, and a reinstalled agent takes them over. A reboot would end them without their grace periods.
 mezzo: to stop them and clean up, purge the package, or run:
-  sudo $kept/mezzo cleanup --stop-tasks --config=$kept/agent.conf && sudo rm -r $kept
+  sudo $kept/mezzo admin cleanup --stop-tasks --config=$kept/agent.conf && sudo rm -r $kept
 END

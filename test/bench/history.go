@@ -74,7 +74,7 @@ func compareHistory(ctx context.Context, bin, dir, socket, image string) error {
 	if err != nil {
 		return err
 	}
-	c, err := startCluster(ctx, bin, dir, socket, secrets, "--disk_holdback=0B")
+	c, err := startCluster(ctx, bin, dir, socket, secrets)
 	if err != nil {
 		return err
 	}

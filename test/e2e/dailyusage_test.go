@@ -136,7 +136,7 @@ func (s *suite) dailyUsage(t *testing.T, team string) (total dailyusage.Row) {
 	t.Helper()
 	var first time.Time // the round of the first answer may have begun before the call
 	testenv.Until(t, "the leader has asked the agent", func() bool {
-		r, report := s.mezzo(t, "usage", "--team="+team, "-o", "json"), dailyusage.Report{}
+		r, report := s.mezzo(t, "team", "usage", "--team="+team, "-o", "json"), dailyusage.Report{}
 		if r.code != 0 || json.Unmarshal([]byte(r.stdout), &report) != nil {
 			t.Logf("mezzo team usage: code %d\n%s%s", r.code, r.stdout, r.stderr)
 			return false

@@ -21,7 +21,7 @@ import (
 func TestBorrowerIsolation(t *testing.T) {
 	s := setup(t)
 	s.upApp(t, "borrower", "echo 0 >/proc/self/oom_score_adj || true; exec sleep 3600", []string{
-		"mem_reservation: 32m", "stop_grace_period: 1ms", "x-mezzo: {revocable: true}",
+		"mem_reservation: 32m", "stop_grace_period: 1ms", "x-mezzo: {preemptible: true}",
 		"deploy: {resources: {reservations: {cpus: '0.01'}}}",
 	}, "-d")
 	defer s.mezzo(t, "down", "borrower")

@@ -119,7 +119,7 @@ func startSecond(t *testing.T, name string, flags ...string) *suite {
 func TestAutomaticLimit(t *testing.T) {
 	testenv.Long(t)
 	s := startSecond(t, "limit", "--services_memory_ceiling=64MB")
-	if r := s.mezzo(t, "quota", "set", "default", "--limit=mem:200"); r.code != 0 {
+	if r := s.mezzo(t, "roles", "quota", "set", "default", "--limit=mem:200"); r.code != 0 {
 		t.Fatalf("mezzo roles quota set: %+v", r)
 	}
 	const script = `take() { dd if=/dev/zero of=/dev/shm/$1 bs=1M count=$1 2>/dev/null; }; cat /sys/fs/cgroup/memory.max; take 40;` +

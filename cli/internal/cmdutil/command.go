@@ -151,8 +151,8 @@ func NoArgs(c *cobra.Command, args []string) error {
 	for _, v := range c.Commands() {
 		verbs = append(verbs, v.Name())
 	}
-	if guess := spell.Closest(args[0], append(oldSubcommands(c), verbs...)); guess != "" {
-		return fmt.Errorf("no command `%s %s`; did you mean `%s`?", c.CommandPath(), args[0], currentSpelling(c, guess))
+	if guess := spell.Closest(args[0], verbs); guess != "" {
+		return fmt.Errorf("no command `%s %s`; did you mean `%[1]s %[3]s`?", c.CommandPath(), args[0], guess)
 	}
 	return fmt.Errorf("no command `%s %s`; available commands are %s: see `%s --help`",
 		c.CommandPath(), args[0], strings.Join(verbs, ", "), c.CommandPath())

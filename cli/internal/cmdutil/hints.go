@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"mezzo/internal/sorted"
 	"mezzo/internal/spell"
 )
 
@@ -35,10 +36,11 @@ const (
 	mastersHint  = "`mezzo admin replog status` lists the masters for an operator"
 	rollbackHint = "`mezzo rollback PROJECT` returns to the last release that has worked"
 	dryRunHint   = "`mezzo up --dry-run` shows what a Compose file would change"
+	jobsHint     = "`mezzo queue` lists jobs, and `mezzo run` submits one"
 	teamHint     = "projects belong to teams: `mezzo user --help` shows how to join one"
 )
 
-// CommandHints maps commands that exist only in other tools or earlier releases, with their parents, to advice on what to use instead.
+// CommandHints maps commands that exist only in other tools, with their parents, to advice on what to use instead.
 var CommandHints = map[string]string{
 	"status": listHint, "info": listHint, "cluster-info": listHint, "get": listHint, "ls": listHint, "list": listHint,
 	"pods": listHint, "pod": listHint, "container": listHint, "containers": listHint, "alloc": listHint, "machines": listHint,
@@ -51,6 +53,7 @@ var CommandHints = map[string]string{
 	"services rm": removeHint, "queue rm": removeHint, "ps rm": removeHint,
 	"create": upHint, "apply": upHint, "deploy": upHint, "rollout": upHint, "update": upHint,
 	"compose": upHint, "stack": upHint, "services create": upHint, "services update": upHint,
+	"job": jobsHint, "jobs": jobsHint,
 	"plan": dryRunHint, "diff": dryRunHint,
 	"rollout undo": rollbackHint, "undo": rollbackHint, "revert": rollbackHint,
 	"rollout history": "`mezzo releases` lists the releases of a project",
@@ -62,10 +65,12 @@ var CommandHints = map[string]string{
 		"for Mesos's maintenance schedule, use the API: see docs/operation/maintenance.md",
 	"port": portsHint, "ports": portsHint, "expose": portsHint, "proxy": portsHint,
 	"sh": shellHint, "ssh": shellHint, "namespace": teamHint, "namespaces": teamHint,
-	"image login":    "`mezzo image registry login REGISTRY` stores your team's credentials for a registry",
-	"volumes create": "a volume is created when a service or `mezzo run -v NAME:/path` first uses it",
-	"network create": "a network is created when a Compose file first names it",
-	"secret create":  "`mezzo secret put NAME` stores a secret",
+	"image login":       "`mezzo image registry login REGISTRY` stores your team's credentials for a registry",
+	"volumes create":    "a volume is created when a service or `mezzo run -v NAME:/path` first uses it",
+	"volumes unpin":     "`mezzo volumes pin --off VOLUME` lets a volume move again",
+	"volumes unprotect": "`mezzo volumes protect --off VOLUME` ends the snapshots of a volume",
+	"network create":    "a network is created when a Compose file first names it",
+	"secret create":     "`mezzo secret put NAME` stores a secret",
 }
 
 // leadingWords are words that other tools put in front of a command that mezzo has too, as in `docker compose up`.
@@ -80,8 +85,8 @@ func UnknownCommand(root *cobra.Command, args []string) error {
 		if c := Subcommand(root, args[1]); c != nil && !c.DisableFlagParsing { // never advise starting a daemon
 			return fmt.Errorf("there is no command %q; did you mean `mezzo %s`?", args[0], c.Name())
 		}
-		if current := Renamed[args[1]]; current != "" {
-			return fmt.Errorf("there is no command %q; did you mean `mezzo %s`?", args[0], current)
+		if c := belowNouns(root)[args[1]]; c != nil {
+			return fmt.Errorf("there is no command %q; did you mean `%s`?", args[0], c.CommandPath())
 		}
 	}
 	if text := CommandHints[strings.Join(args[:min(len(args), 2)], " ")]; text != "" {
@@ -90,16 +95,35 @@ func UnknownCommand(root *cobra.Command, args []string) error {
 	if text := CommandHints[args[0]]; text != "" {
 		return fmt.Errorf("there is no command %q: %s", args[0], text)
 	}
-	known := oldSubcommands(root)
+	known := belowNouns(root)
 	for _, c := range root.Commands() {
 		if !c.Hidden {
-			known = append(append(known, c.Name()), c.Aliases...)
+			addNames(known, c)
 		}
 	}
-	if guess := spell.OneTypo(args[0], known); guess != "" {
-		return fmt.Errorf("there is no command %q; did you mean `%s`?", args[0], currentSpelling(root, guess))
+	if c := cmp.Or(known[args[0]], known[spell.OneTypo(args[0], sorted.Keys(known))]); c != nil {
+		return fmt.Errorf("there is no command %q; did you mean `%s`?", args[0], c.CommandPath())
 	}
 	return fmt.Errorf("there is no command %q; `mezzo --help-all` lists them", args[0])
+}
+
+// belowNouns returns the commands that users may look for at the top level, although they are below a noun, by their names.
+func belowNouns(root *cobra.Command) map[string]*cobra.Command {
+	found := map[string]*cobra.Command{}
+	for _, noun := range root.Commands() {
+		for _, c := range noun.Commands() {
+			if noun.Name() == "admin" || c.HasSubCommands() || slices.Contains([]string{"explain", "kubeconfig", "usage"}, c.Name()) {
+				addNames(found, c)
+			}
+		}
+	}
+	return found
+}
+
+func addNames(to map[string]*cobra.Command, c *cobra.Command) {
+	for _, name := range append([]string{c.Name()}, c.Aliases...) {
+		to[name] = c
+	}
 }
 
 // HabitError returns advice if word is a subcommand of c in other tools, as in `docker service rm`. Otherwise it returns nil.
@@ -135,6 +159,7 @@ var flagHints = map[string]string{
 var upFlagHints = map[string]string{
 	"force-recreate": "`mezzo restart` replaces the tasks of services that have not changed",
 	"scale":          "use `mezzo scale SERVICE=REPLICAS` afterwards",
+	"plan":           "use --dry-run",
 	"wait-timeout":   "use --timeout",
 }
 

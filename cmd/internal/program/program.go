@@ -56,12 +56,23 @@ func WithLogins(d cli.Deps, findSocket func(ctx context.Context, address string)
 	return d
 }
 
+// respell returns the current form of the command lines that users' kubeconfigs and systemd units have, and any other line as it is.
+func respell(args []string) []string {
+	switch {
+	case len(args) > 1 && args[0] == "kubeconfig" && args[1] == "--credential":
+		return append([]string{"context"}, args...)
+	case len(args) > 0 && args[0] == "prepare-shutdown":
+		return append([]string{"admin"}, args...)
+	}
+	return args
+}
+
 // Run runs the command that args name, prints its error, and returns the exit code. newRoot gets the flags before the command.
 func Run(args []string, stderr io.Writer, newRoot func(cli.ProjectFlags) *cobra.Command) int {
 	project, args, err := cli.CutProjectFlags(args)
 	if err == nil {
 		root := newRoot(project)
-		root.SetArgs(append([]string{}, cli.Respell(root, args)...)) // for nil, cobra would read os.Args
+		root.SetArgs(append([]string{}, respell(args)...)) // for nil, cobra would read os.Args
 		err = root.ExecuteContext(context.Background())
 	}
 	var exit *cli.ExitError

@@ -47,14 +47,14 @@ func TestRecoverLog(t *testing.T) {
 	}
 	m.AwaitLeader()
 	both := "--master=" + strings.Join(addrs, ",")
-	if out, err := daemons.RunMezzo(t, "weights", "set", "web=2.5", both); err != nil {
+	if out, err := daemons.RunMezzo(t, "roles", "weights", "set", "web=2.5", both); err != nil {
 		t.Fatal(err, out)
 	}
 
 	// Master 1 is lost. Master 0 alone is no quorum, so it can neither lead nor remove master 1.
 	procs[1].Kill()
 	testenv.Until(t, "the survivor steps down", func() bool { return daemons.Get(addrs[0], "/state", nil) == http.StatusServiceUnavailable })
-	if out, err := daemons.RunMezzo(t, "replog", "rm", addrs[1], "--master="+addrs[0]); err == nil || !strings.Contains(out, "replog recover") {
+	if out, err := daemons.RunMezzo(t, "admin", "replog", "rm", addrs[1], "--master="+addrs[0]); err == nil || !strings.Contains(out, "replog recover") {
 		t.Errorf("mezzo admin replog rm without a leader: %v, %s", err, out)
 	}
 
@@ -75,14 +75,14 @@ func TestRecoverLog(t *testing.T) {
 	}
 	procs[0].Start()
 	testenv.Until(t, "the survivor is the leader", func() bool { return daemons.Get(addrs[0], "/state", nil) == http.StatusOK })
-	if out, err := daemons.RunMezzo(t, "weights", "ls", "--master="+addrs[0]); err != nil || !strings.Contains(out, "2.5") {
+	if out, err := daemons.RunMezzo(t, "roles", "weights", "ls", "--master="+addrs[0]); err != nil || !strings.Contains(out, "2.5") {
 		t.Errorf("weights after the recovery: %v, %s", err, out)
 	}
 
 	// The lost master returns, first with its stale log and then with an empty one.
 	procs[1].Start()
 	testenv.Until(t, "the returning master reports that it is no longer a member", func() bool {
-		out, _ := daemons.RunMezzo(t, "replog", "status", "--master="+addrs[1])
+		out, _ := daemons.RunMezzo(t, "admin", "replog", "status", "--master="+addrs[1])
 		return strings.Contains(out, "to join again, stop it and remove "+filepath.Join(dirs[1], "log"))
 	})
 	if daemons.Get(addrs[0], "/state", nil) != http.StatusOK {
@@ -94,7 +94,7 @@ func TestRecoverLog(t *testing.T) {
 	}
 	procs[1].Start()
 	testenv.Until(t, "both masters are voters", func() bool {
-		out, _ := daemons.RunMezzo(t, "replog", "status", "--master="+addrs[0])
+		out, _ := daemons.RunMezzo(t, "admin", "replog", "status", "--master="+addrs[0])
 		// The output includes "any 2 of A, B form a quorum".
 		return strings.Contains(out, "2 of "+strings.Join(addrs, ", "))
 	})
@@ -112,10 +112,10 @@ func TestUnknownReplica(t *testing.T) {
 	// The second master lists both addresses, but the first was started without --masters.
 	unknown := native.Launch(t, append(m.Args(addrs[1], t.TempDir()), "--masters="+strings.Join(addrs, ","))...)
 	testenv.Until(t, "the unknown master is a learner", func() bool {
-		out, _ := daemons.RunMezzo(t, "replog", "status", "--master="+addrs[0])
+		out, _ := daemons.RunMezzo(t, "admin", "replog", "status", "--master="+addrs[0])
 		return strings.Contains(out, "without a vote: "+addrs[1])
 	})
-	if out, err := daemons.RunMezzo(t, "replog", "add", addrs[1], "--master="+addrs[0]); err == nil ||
+	if out, err := daemons.RunMezzo(t, "admin", "replog", "add", addrs[1], "--master="+addrs[0]); err == nil ||
 		!strings.Contains(out, "too many members") {
 		t.Errorf("mezzo admin replog add for the unknown master: %v, %s", err, out)
 	}

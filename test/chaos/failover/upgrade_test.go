@@ -182,7 +182,7 @@ func (f *fleet) awaitRecovery(when string) {
 func (f *fleet) awaitRequiredFeature(listed bool) {
 	f.T.Helper()
 	testenv.Until(f.T, fmt.Sprint("the registry lists the required feature: ", listed), func() bool {
-		out, err := daemons.RunMezzo(f.T, "state", "get", "registry/features", "--master="+f.Master)
+		out, err := daemons.RunMezzo(f.T, "admin", "state", "get", "registry/features", "--master="+f.Master)
 		return err == nil && strings.Contains(out, "pretended-required") == listed
 	})
 }

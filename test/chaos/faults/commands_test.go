@@ -29,7 +29,7 @@ func firstMasterIsSilent(w *workload) {
 		line := fmt.Sprintf("RECOVERY %-48s", "the first master in the list "+condition)
 		for _, args := range [][]string{
 			{"ps", list}, {"agents", list}, {"run", list, "--host-files", "--", "true"},
-			{"top", list}, {"logs", list, "attached"}, {"exec", list, "attached", "true"}, {"authority", list},
+			{"top", list}, {"logs", list, "attached"}, {"exec", list, "attached", "true"}, {"admin", "authority", list},
 		} {
 			began := time.Now()
 			w.Mezzo(args...)

@@ -63,7 +63,7 @@ func TestLogin(t *testing.T) {
 
 		// The fingerprint to confirm is the one that `mezzo admin authority` prints.
 		_, fingerprint, _ := strings.Cut(ann.Fails(secret+"mezzo login --master=m1:5050 test", "--ca-cert"), "fingerprint\n")
-		if out := c.Mezzo("authority"); !strings.Contains(out, strings.Fields(fingerprint)[0]) {
+		if out := c.Mezzo("admin", "authority"); !strings.Contains(out, strings.Fields(fingerprint)[0]) {
 			t.Errorf("mezzo login shows %s, but mezzo admin authority shows:\n%s", fingerprint, out)
 		}
 		ann.Succeeds(secret+"mezzo login --master=m1:5050 --ca-cert="+caFile+" test", "logged in as test", "context is m1")
@@ -98,7 +98,7 @@ func TestLogin(t *testing.T) {
 
 		// The laptop misses a whole rotation. It needs a new token, but no new certificate.
 		old := c.Masters[0].Run("cat", c.Masters[0].WorkDir()+"/identity/authority.crt")
-		c.Mezzo("authority", "rotate", "--notice=0s")
+		c.Mezzo("admin", "authority", "rotate", "--notice=0s")
 		n.Until("all masters have dropped the old authority", func() bool {
 			for _, m := range c.Masters {
 				if strings.Contains(m.Run("cat", m.WorkDir()+"/identity/authority.crt"), old) {

@@ -26,7 +26,7 @@ func (w *workload) awaitReplicas() {
 	}()
 	w.Until("all replicas of the log are well", func() bool {
 		m := w.Leader()
-		p := m.Spawn("env", "MEZZO_IDENTITY="+m.WorkDir()+"/identity", native.Binary(w.t), "replog", "status", "--master="+w.MasterList)
+		p := m.Spawn("env", "MEZZO_IDENTITY="+m.WorkDir()+"/identity", native.Binary(w.t), "admin", "replog", "status", "--master="+w.MasterList)
 		code := p.Wait()
 		status = p.Output()
 		return code == 0 && netns.ThreeVoters(status)

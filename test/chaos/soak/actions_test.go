@@ -147,7 +147,7 @@ func (m *month) rollback() {
 		if r.volume != now.volume {
 			m.allow("", orders, queries)
 		}
-		m.do(m.shop, "rollback", "shop", fmt.Sprint("--to=", r.number))
+		m.do(m.shop, "rollback", "shop", fmt.Sprint("--release=", r.number))
 		if r.volume != now.volume { // The team reverts its files too, which renames the volume back.
 			m.do(m.shop, append(m.upShop(r), "--keep-data")...)
 			m.replicas = 3 // `up` ends a scale, and a rollback does not

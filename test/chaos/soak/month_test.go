@@ -360,7 +360,7 @@ func (m *month) disturbed() bool {
 func (m *month) settle() {
 	since := time.Now()
 	m.insist("all masters vote, and all agents are active", func() error {
-		status, err := m.try(m.admin, "replog", "status")
+		status, err := m.try(m.admin, "admin", "replog", "status")
 		if err == nil && !netns.ThreeVoters(status) {
 			return errors.New(strings.Join(strings.Fields(status), " "))
 		}
@@ -467,7 +467,7 @@ func (m *month) moveIn() {
 // addWebhooks lets each team tell the chat about its outages.
 func (m *month) addWebhooks() {
 	for _, member := range []netns.Shell{m.shop, m.infra, m.lab} {
-		m.do(member, "webhooks", "add", m.chat.Address)
+		m.do(member, "team", "webhooks", "add", m.chat.Address)
 	}
 	m.hooked = time.Now()
 }
@@ -476,7 +476,7 @@ func (m *month) addWebhooks() {
 func (m *month) moveOut() {
 	m.now = &round{term: term(m.Cluster)}
 	m.do(m.shop, "down", "shop")
-	m.do(m.shop, "volumes", "unprotect", m.release().volume)
+	m.do(m.shop, "volumes", "protect", "--off", m.release().volume)
 	m.do(m.infra, "down", "store")
 }
 

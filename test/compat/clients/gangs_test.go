@@ -182,7 +182,7 @@ func TestTwoGangs(t *testing.T) {
 	}
 	explains := func(framework, want string) {
 		testenv.Until(t, "explain says: "+want, func() bool {
-			out, _ := c.Command(t.Context(), "explain", framework).CombinedOutput()
+			out, _ := c.Command(t.Context(), "frameworks", "explain", framework).CombinedOutput()
 			return strings.Contains(string(out), want)
 		})
 	}

@@ -214,8 +214,8 @@ func (m *marathon) pod() {
 func (m *marathon) groupWithRole() {
 	m.follow("group")
 	rule := strings.TrimSpace(m.example("allow"))
-	m.until("the refusal is explained", func() bool { return strings.Contains(m.Mezzo("explain", "marathon"), rule) })
-	m.Expect("the explanation", m.Mezzo("explain", "marathon", "--role=shop"), "^Role shop is refused", "^marathon may not .*"+rule+"$")
+	m.until("the refusal is explained", func() bool { return strings.Contains(m.Mezzo("frameworks", "explain", "marathon"), rule) })
+	m.Expect("the explanation", m.Mezzo("frameworks", "explain", "marathon", "--role=shop"), "^Role shop is refused", "^marathon may not .*"+rule+"$")
 	m.until("Marathon's log names the rule", func() bool { return strings.Contains(m.process.Output(), rule) })
 
 	// The refused role must not stop the apps in other roles.

@@ -95,7 +95,7 @@ func (s *site) addAgents(plan record.Plan) {
 					role = "*"
 				}
 				parts = append(parts, fmt.Sprintf("cpus(%[1]s):%[2]v;mem(%[1]s):%[3]d", role, cpus, teamMemory))
-				s.Mezzo("quota", "set", j.Name, "--limit", fmt.Sprint("cpus:", cpus))
+				s.Mezzo("roles", "quota", "set", j.Name, "--limit", fmt.Sprint("cpus:", cpus))
 			}
 			resources, users = strings.Join(parts, ";"), pair
 		}

@@ -36,7 +36,7 @@ func (c *cluster) awaitPause() {
 func (c *cluster) expectNoPause(agents ...*netns.Host) {
 	c.t.Helper()
 	c.Until("the agents are back", func() bool { return c.Active(agents...) })
-	c.expect(c.SpawnMezzo("backup", "status"), true, "is not paused")
+	c.expect(c.SpawnMezzo("admin", "backup", "status"), true, "is not paused")
 }
 
 // TestOldDisks puts the disk of the only master back, and then that of an agent.
@@ -67,16 +67,16 @@ func TestOldDisks(t *testing.T) {
 				m.Start()
 				c.Leader()
 			}
-			c.Mezzo("weights", "set", fmt.Sprint("web=", i+2))
+			c.Mezzo("roles", "weights", "set", fmt.Sprint("web=", i+2))
 		}
 		a1.Start()
 		c.awaitPause()
 		c.expectRunning(before)
-		c.expect(c.SpawnMezzo("backup", "status"), true, "older than what agent a1 has acted on", "shop/db +it runs another version")
+		c.expect(c.SpawnMezzo("admin", "backup", "status"), true, "older than what agent a1 has acted on", "shop/db +it runs another version")
 		c.Expect("the master's log", m.Log(), "ERROR.*the cluster is paused.*agent a1.*mezzo admin backup status")
 		c.expect(c.SpawnMezzo("doctor"), false, `daemon\.paused`, "mezzo admin backup resume")
 		chat.Await("The cluster is paused")
-		c.expect(c.SpawnMezzo("backup", "resume", "--force"), true, "The pause is over")
+		c.expect(c.SpawnMezzo("admin", "backup", "resume", "--force"), true, "The pause is over")
 
 		c.Logf("the second agent brings a mark of the same lost history")
 		a2.Start()
@@ -136,7 +136,7 @@ func TestOldDisksOfThreeMasters(t *testing.T) {
 			each(restored, (*netns.Host).RevertMasterDisk, startAgain)
 			c.awaitPause()
 			c.expectRunning(before)
-			c.expect(c.SpawnMezzo("backup", "resume"), true, "shop/db +it runs another version")
+			c.expect(c.SpawnMezzo("admin", "backup", "resume"), true, "shop/db +it runs another version")
 			c.expectNoPause(agent)
 			c.deploy("shop", fmt.Sprint("v", i+2), agent)
 			c.expectRunning(before)

@@ -43,14 +43,14 @@ stop_grace_period: 1s, deploy: {update_config: {monitor: 1s}}, x-mezzo: {https: 
 		c.Until("the proxy has ended", func() bool { return !strings.Contains(a.Sh("ss -lnt"), ":443 ") })
 
 		backup, passphrase := c.Dir+"/mezzo.backup", "--passphrase-file="+c.Write("passphrase", "correct horse battery staple")
-		c.Mezzo("backup", "create", backup, passphrase)
+		c.Mezzo("admin", "backup", "create", backup, passphrase)
 		lostSerial := deploy(late)
 		m.Kill()
 		m.Sh("rm -r " + m.WorkDir())
-		c.expect(c.on(m, "backup", "restore", backup, passphrase), true)
+		c.expect(c.on(m, "admin", "backup", "restore", backup, passphrase), true)
 		m.Start(withoutToken(c.MasterArgs)...)
 		c.Until("the later site has a new certificate", func() bool { return awaitCertificate(late) != lostSerial })
-		c.Until("the pause has ended", func() bool { return c.SpawnMezzo("backup", "resume", "--force").Wait() == 0 })
+		c.Until("the pause has ended", func() bool { return c.SpawnMezzo("admin", "backup", "resume", "--force").Wait() == 0 })
 		c.Until("the agent is back", func() bool { return c.Active(a) })
 		c.Expect("the sites", c.Mezzo("sites"), `^https://late.example.com +late/web `)
 		if got := deploy(early); got != serial || acme.Orders() != 3 || c.Mezzo("sites", "root") != root {

@@ -123,7 +123,7 @@ func (c *cluster) control() http.Handler {
 		"/heal": func() {
 			if killed != nil {
 				killed.Start()
-				c.Until("the master is back", func() bool { return c.SpawnMezzo("replog", "status").Wait() == 0 })
+				c.Until("the master is back", func() bool { return c.SpawnMezzo("admin", "replog", "status").Wait() == 0 })
 			}
 			killed = nil
 			c.Until("all agents are active", func() bool { return c.Active(c.Agents...) })

@@ -307,10 +307,10 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 		mustRun(t, c, "team", "add", "limited")
 		defer mustRun(t, c, "team", "rm", "limited")
 		t.Setenv("MEZZO_TEAM", "limited")
-		if r := run(t, c, "quota", "set", "limited", "--limit=cpus:0.5"); r.code != 0 {
+		if r := run(t, c, "roles", "quota", "set", "limited", "--limit=cpus:0.5"); r.code != 0 {
 			t.Fatalf("quota: %+v", r)
 		}
-		defer run(t, c, "quota", "rm", "limited")
+		defer run(t, c, "roles", "quota", "rm", "limited")
 		// After --wait, the command returns and leaves the task waiting in the background.
 		r := run(t, c, "run", "-d", "--wait=100ms", "--cpus=1", "--name=later", "--image="+c.Image, "--", "sleep", "1000")
 		id := strings.TrimSpace(r.stdout)
@@ -322,7 +322,7 @@ func testInterrupt(t *testing.T, c *native.Cluster) {
 			t.Errorf("ps:\n%s", r.stdout)
 		}
 		// Raising the limit lets the task start.
-		if r := run(t, c, "quota", "set", "limited", "--limit=cpus:1"); r.code != 0 {
+		if r := run(t, c, "roles", "quota", "set", "limited", "--limit=cpus:1"); r.code != 0 {
 			t.Fatalf("quota: %+v", r)
 		}
 		testenv.Until(t, "the task runs", func() bool { return strings.Contains(run(t, c, "ps").stdout, id+"  RUNNING") })

@@ -91,24 +91,24 @@ func TestOperatorCommands(t *testing.T) {
 // testInvalidCommands checks that invalid operator commands fail with a helpful message and leave
 // quota and weights unchanged.
 func testInvalidCommands(t *testing.T, c *native.Cluster) {
-	mustRun(t, c, "quota", "set", "known", "--guarantee=cpus:2", "--limit=cpus:3")
+	mustRun(t, c, "roles", "quota", "set", "known", "--guarantee=cpus:2", "--limit=cpus:3")
 	for _, row := range []struct{ command, want string }{
-		{"quota set a:b/ --limit=cpus:1", `role "a:b/": must not have a leading, trailing or double slash`},
-		{"quota set -a --limit=cpus:1", "unknown shorthand flag"},
-		{"quota set a/* --limit=cpus:1", `must not have the component "*"`},
-		{"quota set known --limit=cpus:1", `role "known" and those below it are guaranteed 2 cpus, above its limit of 1`},
-		{"quota set known --guarantee=cpus:4", "guaranteed 4 cpus, above its limit of 3"},
+		{"roles quota set a:b/ --limit=cpus:1", `role "a:b/": must not have a leading, trailing or double slash`},
+		{"roles quota set -a --limit=cpus:1", "unknown shorthand flag"},
+		{"roles quota set a/* --limit=cpus:1", `must not have the component "*"`},
+		{"roles quota set known --limit=cpus:1", `role "known" and those below it are guaranteed 2 cpus, above its limit of 1`},
+		{"roles quota set known --guarantee=cpus:4", "guaranteed 4 cpus, above its limit of 3"},
 		// 19 is these 17 plus the 2 of role "known".
-		{"quota set big --guarantee=cpus:17", "all guarantees together would be 19 cpus, the agents have 16; to set it anyway, add --force"},
-		{"quota set big --limit=cpus:-1", "value -1 is negative"},
-		{"quota set big --limit=cpus:NaN", "not a finite number"},
-		{"quota get konwn", `did you mean known?`},
-		{"weights set known=0", "0 is out of range: must be from 0.001"},
-		{"weights set known=-1", "-1 is out of range: must be from 0.001"},
-		{"weights set known=NaN", "NaN is out of range: must be from 0.001"},
-		{"weights set known=1 known=2", `role "known" is named twice`},
-		{"weights set /a=2", `role "/a": must not have a leading, trailing or double slash`},
-		{"explain nobody", `framework "nobody": no such framework; ` + "`mezzo frameworks` lists them"},
+		{"roles quota set big --guarantee=cpus:17", "all guarantees together would be 19 cpus, the agents have 16; to set it anyway, add --force"},
+		{"roles quota set big --limit=cpus:-1", "value -1 is negative"},
+		{"roles quota set big --limit=cpus:NaN", "not a finite number"},
+		{"roles quota get konwn", `did you mean known?`},
+		{"roles weights set known=0", "0 is out of range: must be from 0.001"},
+		{"roles weights set known=-1", "-1 is out of range: must be from 0.001"},
+		{"roles weights set known=NaN", "NaN is out of range: must be from 0.001"},
+		{"roles weights set known=1 known=2", `role "known" is named twice`},
+		{"roles weights set /a=2", `role "/a": must not have a leading, trailing or double slash`},
+		{"frameworks explain nobody", `framework "nobody": no such framework; ` + "`mezzo frameworks` lists them"},
 		{"agents deactivate nobody", `agent "nobody": no such agent`},
 	} {
 		r := run(t, c, strings.Fields(row.command)...)
@@ -117,16 +117,16 @@ func testInvalidCommands(t *testing.T, c *native.Cluster) {
 		}
 	}
 	// The columns are ROLE GUARANTEE LIMIT CONSUMED.
-	if got := mustRun(t, c, "quota", "ls"); rowOf(got, "known") != "known cpus:2 cpus:3 -" || rowOf(got, "big") != "" {
+	if got := mustRun(t, c, "roles", "quota", "ls"); rowOf(got, "known") != "known cpus:2 cpus:3 -" || rowOf(got, "big") != "" {
 		t.Errorf("quota is\n%s", got)
 	}
 	// --force overrides the capacity check. After rm, both tables consist of only their header.
-	mustRun(t, c, "quota", "set", "big", "--guarantee=cpus:17", "--force")
-	mustRun(t, c, "quota", "rm", "known", "big")
-	if got := mustRun(t, c, "quota", "ls"); strings.Count(got, "\n") != 1 {
+	mustRun(t, c, "roles", "quota", "set", "big", "--guarantee=cpus:17", "--force")
+	mustRun(t, c, "roles", "quota", "rm", "known", "big")
+	if got := mustRun(t, c, "roles", "quota", "ls"); strings.Count(got, "\n") != 1 {
 		t.Errorf("quota is\n%s", got)
 	}
-	if got := mustRun(t, c, "weights", "ls"); strings.Count(got, "\n") != 1 {
+	if got := mustRun(t, c, "roles", "weights", "ls"); strings.Count(got, "\n") != 1 {
 		t.Errorf("weights are\n%s", got)
 	}
 }
@@ -146,11 +146,11 @@ func groupOfOne(t *testing.T, name string, cpus int) string {
 // that the task runs once the limit is raised.
 func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 	mustRun(t, c, "team", "add", "eng")
-	mustRun(t, c, "quota", "set", "eng", "--limit=cpus:0;mem:0")
+	mustRun(t, c, "roles", "quota", "set", "eng", "--limit=cpus:0;mem:0")
 	proc := start(t, c, "run", "--team=eng", "--host-files", groupOfOne(t, "starving", 1))
 	var explanation string
 	testenv.Until(t, "explain names the quota limit", func() bool {
-		explanation = run(t, c, "explain", "mezzo run starving").stdout
+		explanation = run(t, c, "frameworks", "explain", "mezzo run starving").stdout
 		return strings.Contains(explanation, "quota limit")
 	})
 	for _, want := range []string{
@@ -165,22 +165,22 @@ func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 	if row := rowOf(explanation, "4"); !strings.HasPrefix(row, "4 quota limit") {
 		t.Errorf("not all agents are counted:\n%s", explanation)
 	}
-	if r := run(t, c, "explain", "mezzo run starvnig"); !strings.Contains(r.stderr, `did you mean "mezzo run starving"?`) {
+	if r := run(t, c, "frameworks", "explain", "mezzo run starvnig"); !strings.Contains(r.stderr, `did you mean "mezzo run starving"?`) {
 		t.Errorf("misspelt: %s", r.stderr)
 	}
 
 	// Lift the memory limit by omitting it. The framework gets no offers without CPUs, and `mezzo frameworks explain`
 	// must still name the CPU limit as the cause.
-	mustRun(t, c, "quota", "set", "eng", "--limit=cpus:0")
-	explanation = mustRun(t, c, "explain", "mezzo run starving")
+	mustRun(t, c, "roles", "quota", "set", "eng", "--limit=cpus:0")
+	explanation = mustRun(t, c, "frameworks", "explain", "mezzo run starving")
 	if !strings.HasPrefix(rowOf(explanation, "4"), `4 quota limit role "eng" has reached its limit of cpus: 0 of 0`) {
 		t.Errorf("explain does not name the limit of CPUs:\n%s", explanation)
 	}
-	mustRun(t, c, "quota", "set", "eng", "--limit=cpus:2") // the executor needs some too
+	mustRun(t, c, "roles", "quota", "set", "eng", "--limit=cpus:2") // the executor needs some too
 	if r := wait(t, proc); r.code != 0 {
 		t.Errorf("run: exit code %d\n%s", r.code, r.stderr)
 	}
-	mustRun(t, c, "quota", "rm", "eng")
+	mustRun(t, c, "roles", "quota", "rm", "eng")
 }
 
 // testExplainRefusal checks that `mezzo frameworks explain` reports a framework's own refusals. The framework
@@ -188,14 +188,14 @@ func testExplainQuotaLimit(t *testing.T, c *native.Cluster) {
 func testExplainRefusal(t *testing.T, c *native.Cluster) {
 	proc := start(t, c, "run", "--host-files", groupOfOne(t, "picky", 64))
 	testenv.Until(t, "explain names the declined offer", func() bool {
-		text := run(t, c, "explain", "mezzo run picky").stdout
+		text := run(t, c, "frameworks", "explain", "mezzo run picky").stdout
 		return strings.Contains(text, "the framework declined an offer of it; the first refusal ends in ")
 	})
 	var answer struct {
 		Standings []struct{ Reasons []struct{ Why string } }
 	}
 	testenv.Until(t, "the JSON output names the refusal", func() bool {
-		r := run(t, c, "explain", "mezzo run picky", "--role=default", "-o", "json")
+		r := run(t, c, "frameworks", "explain", "mezzo run picky", "--role=default", "-o", "json")
 		return json.Unmarshal([]byte(r.stdout), &answer) == nil && len(answer.Standings) == 1 &&
 			slices.ContainsFunc(answer.Standings[0].Reasons, func(r struct{ Why string }) bool { return r.Why == "refused" })
 	})
@@ -213,10 +213,10 @@ func testShares(t *testing.T, c *native.Cluster, agents []string) {
 		t.Errorf("deactivate printed\n%s", got)
 	}
 	left, right := startHoarder(t, c, "left"), startHoarder(t, c, "right")
-	if got := mustRun(t, c, "explain", "left"); !strings.Contains(got, "the agent is deactivated") {
+	if got := mustRun(t, c, "frameworks", "explain", "left"); !strings.Contains(got, "the agent is deactivated") {
 		t.Errorf("explain printed\n%s", got)
 	}
-	if got := mustRun(t, c, "weights", "set", "left=3"); rowOf(got, "left") != "left 3" {
+	if got := mustRun(t, c, "roles", "weights", "set", "left=3"); rowOf(got, "left") != "left 3" {
 		t.Errorf("weights are\n%s", got)
 	}
 	mustRun(t, c, append([]string{"agents", "reactivate"}, agents...)...)
@@ -235,7 +235,7 @@ func testShares(t *testing.T, c *native.Cluster, agents []string) {
 		!strings.Contains(row, "cpus:12 disk:3GiB mem:6GiB") {
 		t.Errorf("roles: %s", row)
 	}
-	explanation := mustRun(t, c, "explain", "right")
+	explanation := mustRun(t, c, "frameworks", "explain", "right")
 	if !strings.Contains(explanation, "right (") || !strings.Contains(explanation, "holds 1 offer, the oldest for ") {
 		t.Errorf("explain does not say that the framework holds 1 offer:\n%s", explanation)
 	}
@@ -265,19 +265,19 @@ func testShares(t *testing.T, c *native.Cluster, agents []string) {
 	testenv.Until(t, "the agent is offered to left again", func() bool { return slices.Contains(left.agents(), agentID) })
 
 	// A limit below the role's current allocation requires --force, and is then enforced.
-	if r := run(t, c, "quota", "set", "left", "--limit=cpus:4"); r.code != 1 ||
+	if r := run(t, c, "roles", "quota", "set", "left", "--limit=cpus:4"); r.code != 1 ||
 		!strings.Contains(r.stderr, `role "left" consumes 12 cpus, above the limit of 4; to set it anyway, add --force`) {
 		t.Errorf("a limit too low: %+v", r)
 	}
-	mustRun(t, c, "quota", "set", "left", "--limit=cpus:4", "--force")
+	mustRun(t, c, "roles", "quota", "set", "left", "--limit=cpus:4", "--force")
 	testenv.Until(t, "left has 4 CPUs, right the rest", func() bool { return left.cpus() == 4 && right.cpus() == 12 })
 	// The columns are ROLE GUARANTEE LIMIT CONSUMED.
-	if row := rowOf(mustRun(t, c, "quota", "get", "left"), "left"); !strings.HasPrefix(row, "left - cpus:4 cpus:4 ") {
+	if row := rowOf(mustRun(t, c, "roles", "quota", "get", "left"), "left"); !strings.HasPrefix(row, "left - cpus:4 cpus:4 ") {
 		t.Errorf("quota: %s", row)
 	}
 
 	// Each of these commands also prints valid JSON.
-	for _, args := range []string{"roles", "quota ls", "quota get left", "weights ls", "explain left", "frameworks", "agents"} {
+	for _, args := range []string{"roles", "roles quota ls", "roles quota get left", "roles weights ls", "frameworks explain left", "frameworks", "agents"} {
 		if got := mustRun(t, c, append(strings.Fields(args), "-o", "json")...); !json.Valid([]byte(got)) {
 			t.Errorf("%s -o json:\n%s", args, got)
 		}
@@ -286,7 +286,7 @@ func testShares(t *testing.T, c *native.Cluster, agents []string) {
 	// Shell completion suggests the cluster's roles, frameworks and agents. The hidden command
 	// __complete prints one candidate per line, optionally followed by a tab and a description.
 	for _, row := range []struct{ command, want string }{
-		{"quota set", "left\n"}, {"explain", "\tright\n"}, {"agents deactivate", agentID + "\t"}, {"weights set", "left=\n"},
+		{"roles quota set", "left\n"}, {"frameworks explain", "\tright\n"}, {"agents deactivate", agentID + "\t"}, {"roles weights set", "left=\n"},
 	} {
 		verb := strings.Fields(row.command)
 		got := mustRun(t, c, slices.Concat([]string{"__complete"}, verb, []string{"--master=" + c.Master, ""})...)
@@ -294,6 +294,6 @@ func testShares(t *testing.T, c *native.Cluster, agents []string) {
 			t.Errorf("completions of %s:\n%s", row.command, got)
 		}
 	}
-	mustRun(t, c, "quota", "rm", "left")
-	mustRun(t, c, "weights", "set", "left=1") // the default weight
+	mustRun(t, c, "roles", "quota", "rm", "left")
+	mustRun(t, c, "roles", "weights", "set", "left=1") // the default weight
 }

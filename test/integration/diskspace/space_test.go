@@ -241,7 +241,7 @@ func TestOneTeamCannotFillTheDisk(t *testing.T) {
 // TestSizeNeverHarms lets a task alone on an empty disk of 40 GiB use its size of 30 GiB. The disk's image is sparse, and stays so.
 func TestSizeNeverHarms(t *testing.T) {
 	t.Parallel()
-	m := newMachineOn(t, testenv.SmallDisk(t, 40<<10), "--resources=cpus:8;mem:8192", "--disk_holdback=4GB" /* is ignored */)
+	m := newMachineOn(t, testenv.SmallDisk(t, 40<<10), "--resources=cpus:8;mem:8192")
 	m.start("db", "sleep 1000", "--disk=30GiB", "-v", "tables:/data")
 	m.until("the agent has measured the task", func() bool { return m.usage("db").DiskBytes > 0 })
 	if free, _ := strconv.Atoi(m.sh("db", "echo $(($(stat -f -c '100*%a/%b' /data)))")); free < 95 {

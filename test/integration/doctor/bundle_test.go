@@ -128,7 +128,7 @@ func (l *lab) onlyAdmins() {
 	for _, c := range [][3]string{
 		{l.followers()[0].IP + ":5050", "never", "mezzo/master"}, {"a1", "never", "mezzo/agent"}, {"a1", "always", "mezzo/agent"},
 	} {
-		command := []string{"env", "MEZZO_RELAY=" + c[1], l.bin, "profile", "goroutine", c[0], "--text", "-f", "-"}
+		command := []string{"env", "MEZZO_RELAY=" + c[1], l.bin, "admin", "profile", "goroutine", c[0], "--text", "-f", "-"}
 		l.wantText(l.Client.Run(command...), c[2])
 		if p := l.Client.Spawn(slices.Concat(olga, command)...); p.Wait() == 0 || !strings.Contains(p.Output(), "diagnose_machines") {
 			l.t.Errorf("an operator's profile of %v: %.300s", c, p.Output())

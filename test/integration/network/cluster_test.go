@@ -364,6 +364,6 @@ func (c *threeAgents) powerLoss() {
 	c.Until("the dead backend is suspect", func() bool { return c.task("one").State == routes.StateSuspect })
 	c.Logf("the backend on a1 has left the service")
 	c.on(c.a3).sh("--network=mezzo", "for i in $(seq 20); do wget -qO /dev/null http://web; done")
-	c.Mezzo("authority", "revoke", c.a1.Name)
+	c.Mezzo("admin", "authority", "revoke", c.a1.Name)
 	c.Until("the revoked agent has left the network", func() bool { return c.task("one").State == "" })
 }

@@ -162,7 +162,7 @@ func (m *likeMarathon) roleIsRefused() {
 			out, _ := m.Network.Client.Shell().Run("mezzo frameworks explain marathon")
 			return strings.Contains(out, "mezzo "+rule)
 		})
-		m.Expect("the role's explanation", m.Mezzo("explain", "marathon", "--role="+role), "^Role "+role+" is refused", rule)
+		m.Expect("the role's explanation", m.Mezzo("frameworks", "explain", "marathon", "--role="+role), "^Role "+role+" is refused", rule)
 		if slices.ContainsFunc(m.Offers(), func(o *v1.Offer) bool { return o.GetAllocationInfo().GetRole() == role }) {
 			m.t.Errorf("the framework has an offer for the refused role %s", role)
 		}

@@ -117,15 +117,15 @@ func TestClosedCluster(t *testing.T) {
 	ann.Succeeds(t, "uid=0", "run", "--host-files", "--", "id")
 	ads.Fails(t, `ads may not use_host for features "archives"`, "run", "--image=file://"+archive, "--", "id")
 	ads.Fails(t, "is in no team named web", "run", "--team=web", "--image=busybox", "--", "id")
-	ads.Fails(t, "may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
+	ads.Fails(t, "may not update_quotas", "roles", "quota", "set", "ads", "--limit=cpus:1")
 
 	// Reading the replicated log requires a master's certificate, which only root on that
 	// master's machine can read. Its status needs only a login, and only admins may remove a master.
-	status := []string{"replog", "status", "--master=" + strings.Join(addrs, ",")}
-	ann.Fails(t, "requires a certificate: run this as root", "replog", "read")
-	ann.Succeeds(t, "form a quorum", "replog", "status")
-	ads.Fails(t, "may not view_flags", "replog", "status")
-	ads.Fails(t, "log in as an admin", "replog", "rm", addrs[1])
+	status := []string{"admin", "replog", "status", "--master=" + strings.Join(addrs, ",")}
+	ann.Fails(t, "requires a certificate: run this as root", "admin", "replog", "read")
+	ann.Succeeds(t, "form a quorum", "admin", "replog", "status")
+	ads.Fails(t, "may not view_flags", "admin", "replog", "status")
+	ads.Fails(t, "log in as an admin", "admin", "replog", "rm", addrs[1])
 	t.Setenv("MEZZO_IDENTITY", filepath.Join(firstDir, "identity"))
 	if out, err := daemons.RunMezzo(t, status...); err != nil || !strings.Contains(out, "leads") || !strings.Contains(out, "follows") {
 		t.Errorf("replog status with a master's certificate: %v\n%s", err, out)
@@ -149,14 +149,14 @@ func TestClosedCluster(t *testing.T) {
 
 	// The admin sees the usage of all teams, a member only that of its own, and only masters collect it from an agent.
 	testenv.Until(t, "the admin sees the usage of two teams", func() bool {
-		out, err := ann.Output(t, "usage", "-o", "csv")
+		out, err := ann.Output(t, "team", "usage", "-o", "csv")
 		return err == nil && strings.Contains(out, ",web,0.") && strings.Contains(out, ",default,0.")
 	})
-	if out := web.Must(t, "usage"); !regexp.MustCompile(`total +web +(<0.01|\d)`).MatchString(out) || strings.Contains(out, "default") {
+	if out := web.Must(t, "team", "usage"); !regexp.MustCompile(`total +web +(<0.01|\d)`).MatchString(out) || strings.Contains(out, "default") {
 		t.Errorf("want only the usage of web:\n%s", out)
 	}
-	ads.Succeeds(t, "No usage is recorded", "usage")
-	ads.Fails(t, `may not see the usage of "web"`, "usage", "--team=web")
+	ads.Succeeds(t, "No usage is recorded", "team", "usage")
+	ads.Fails(t, `may not see the usage of "web"`, "team", "usage", "--team=web")
 	insecure := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
 	resp, err := insecure.Post("https://"+agentAddrs[0]+dailyusage.BatchPath+"?stored=0", "", nil)
 	if err != nil {
@@ -171,7 +171,7 @@ func TestClosedCluster(t *testing.T) {
 	usageOfWeb := func(what string, ok func(dailyusage.Report) bool) (r dailyusage.Report) {
 		testenv.Until(t, what, func() bool {
 			r = dailyusage.Report{}
-			out, _, err := web.Run(t, "usage", "-o", "json")
+			out, _, err := web.Run(t, "team", "usage", "-o", "json")
 			return err == nil && json.Unmarshal([]byte(out), &r) == nil && ok(r)
 		})
 		return r

@@ -128,12 +128,12 @@ func TestSecrets(t *testing.T) {
 	if out, err := root.Output(t, "run", otherImage, "true"); !strings.Contains(fmt.Sprint(out, err), "mezzo image registry login "+registry.Host) {
 		t.Errorf("without a login: %v, %s", err, out)
 	}
-	mezzo(fileSecret+"\n", "registry", "login", registry.Host, "--username=web", "--password-stdin")
+	mezzo(fileSecret+"\n", "image", "registry", "login", registry.Host, "--username=web", "--password-stdin")
 	mezzo("", "run", otherImage, "true")
-	if out := mezzo("", "registry", "ls"); !strings.Contains(out, registry.Host) {
+	if out := mezzo("", "image", "registry", "ls"); !strings.Contains(out, registry.Host) {
 		t.Errorf("mezzo image registry ls: %s", out)
 	}
-	mezzo("", "registry", "rm", registry.Host)
+	mezzo("", "image", "registry", "rm", registry.Host)
 	mezzo("", "run", otherImage, "true")
 
 	// Search command output, HTTP endpoints and logs for leaks.

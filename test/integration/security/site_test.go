@@ -34,7 +34,7 @@ func TestSingleSignOn(t *testing.T) {
 	// that the output must contain, and the rest is a mezzo command line.
 	ann.Succeeds(t, openidtest.UserCode, "login", caFlag, "--sso")
 	ann.Succeeds(t, "", "ps")
-	ann.Fails(t, "ann@example.org may not update_quotas", "quota", "set", "ads", "--limit=cpus:1")
+	ann.Fails(t, "ann@example.org may not update_quotas", "roles", "quota", "set", "ads", "--limit=cpus:1")
 
 	// ID tokens with other groups: ops makes her an operator, and sales has no access level.
 	for group, want := range map[string]string{"ops": "logged in as ann@example.org", "sales": "is in no group"} {
@@ -44,7 +44,7 @@ func TestSingleSignOn(t *testing.T) {
 		}
 	}
 	// The failed login changes nothing, so she is now an operator, whatever the order of the map.
-	ann.Succeeds(t, "", "quota", "set", "ads", "--limit=cpus:1")
+	ann.Succeeds(t, "", "roles", "quota", "set", "ads", "--limit=cpus:1")
 
 	// A lock ends her token, and keeps her out although the provider still knows her.
 	root := native.NewUser(t, m.Addr)
@@ -108,7 +108,7 @@ func TestSiteAuthority(t *testing.T) {
 		ann.Succeeds(t, "hello", "run", "--image=file://"+archive, "--", "echo", "hello")
 	}
 	testenv.Until(t, "the leader knows the agent's machine", func() bool {
-		out, _ := ann.Output(t, "authority")
+		out, _ := ann.Output(t, "admin", "authority")
 		// Machines are listed as NAME.KIND.
 		return strings.Contains(out, "h1.agent")
 	})
@@ -130,7 +130,7 @@ func TestSiteAuthority(t *testing.T) {
 	}
 
 	// Once h1 is revoked, an agent with that name fails, even with a newly issued certificate.
-	ann.Succeeds(t, "is revoked", "authority", "revoke", "h1.agent")
+	ann.Succeeds(t, "is revoked", "admin", "authority", "revoke", "h1.agent")
 	ann.Fails(t, "was revoked", daemons.AgentArgs(leader, filepath.Join(dir, "again"), agentFlags()...)...)
 }
 

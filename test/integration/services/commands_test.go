@@ -143,10 +143,9 @@ func (u *terminal) look() {
 	u.expect("mezzo queue retry report", 1, "`mezzo queue run` runs it now")
 	u.expect("mezzo queue history report", 1, "`mezzo queue shop/report` lists its runs")
 	u.expect("mezzo queue web", 1, "shop/web is not a job")
-	// These are the spellings of release 0.3.0.
-	u.expect("mezzo jobs run migrate", 0, "migrated")
-	u.expect("mezzo jobs shop", 0, `^JOB +STATE +LAST RUN`, `shop/report +scheduled +failed`)
-	u.expect("mezzo jobs report -o json", 0, `"runs": \[\s+\{`, `"outcome": "failed"`)
+	u.expect("mezzo queue run migrate", 0, "migrated")
+	u.expect("mezzo queue shop", 0, `^JOB +STATE +LAST RUN`, `shop/report +scheduled +failed`)
+	u.expect("mezzo queue report -o json", 0, `"runs": \[\s+\{`, `"outcome": "failed"`)
 	u.expect("mezzo services events web", 0, "shop/web: .*succeeded", "!shop/store")
 }
 

@@ -208,7 +208,7 @@ func (l *life) changeLeaders() {
 		leader.Start()
 		leader = next
 		l.Until("all masters vote", func() bool {
-			status := l.SpawnMezzo("replog", "status")
+			status := l.SpawnMezzo("admin", "replog", "status")
 			return status.Wait() == 0 && strings.Count(status.Output(), "follows") == 2
 		})
 		l.Until("the framework has subscribed", func() bool { return l.frameworks()[0].GetConnected() && l.Active(l.Agents...) })

@@ -27,7 +27,7 @@ func TestAccounts(t *testing.T) {
 		user         native.User
 		sees, hidden string
 	}{{bob, `team:shop +secrets +1 +1 +2 `, "blog"}, {bob, `team:shop +requests`, "bob"}, {c.root, `(?s)team:blog.*team:shop`, "bob"}} {
-		if out := row.user.Must(t, "limits", "ls"); !regexp.MustCompile(row.sees).MatchString(out) || strings.Contains(out, row.hidden) {
+		if out := row.user.Must(t, "admin", "limits", "ls"); !regexp.MustCompile(row.sees).MatchString(out) || strings.Contains(out, row.hidden) {
 			t.Errorf("want %s, and not %s:\n%s", row.sees, row.hidden, out)
 		}
 	}

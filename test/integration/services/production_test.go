@@ -75,7 +75,7 @@ func TestProduction(t *testing.T) {
 		u.expect("mezzo up; mezzo services", 0, "nothing has changed: the plan includes compose.override.yaml", "!shop/web")
 		u.expect("echo no | script -qec 'mezzo up' /dev/null", 1, `compose.override.yaml.* Deploy it\?`, "with `-f compose.yaml` after `mezzo` to leave")
 		u.expect("mezzo run --no-deps -q db true", 0, "using compose.override.yaml too")
-		u.expect("mezzo -f compose.yaml up --plan", 0, "not using compose.override.yaml")
+		u.expect("mezzo -f compose.yaml up --dry-run", 0, "not using compose.override.yaml")
 		u.expect("mezzo up --yes", 0, `Using the cluster .*, with compose.yaml, compose.override.yaml, \.env\n`, "!Differs|Adapted|run twice",
 			"db: using the published image", "!db: building", "web: building", "--platform=linux/"+runtime.GOARCH,
 			"worker: has the same build as web", "!worker: building")
@@ -98,7 +98,7 @@ func (u *terminal) changeSecrets() {
 	u.expect(ann+"mezzo up", 1, "env.URL of db would get another value from a file.*add --yes")
 	u.expect(ann+"mezzo up --dry-run", 0, "Question: the secret env.URL of db")
 	u.expect(ann+"echo no | script -qec 'mezzo up' /dev/null", 1, `Change the secret env.URL \(db\)\?`, "nothing has changed")
-	u.expect("mezzo up --plan --exit-code", 0)
+	u.expect("mezzo up --dry-run --exit-code", 0)
 }
 
 func (u *terminal) storeVariables() {
@@ -106,7 +106,7 @@ func (u *terminal) storeVariables() {
 	u.expect(ann+"mezzo up --strict", 0, "3 stored variables", "no changes", "!building")
 	u.expect(ann+"rm .env; echo swordfish | mezzo variables set PASSWORD; mezzo variables", 0, `shop +PASSWORD .*\(secret\)`, "!swordfish",
 		"shop +TAG .* published")
-	u.expect(ann+"mezzo variables set TAG=next && mezzo up --plan --no-build db; mezzo variables set TAG=published", 0,
+	u.expect(ann+"mezzo variables set TAG=next && mezzo up --dry-run --no-build db; mezzo variables set TAG=published", 0,
 		"image: 127.0.0.1:5000/db:published -> 127.0.0.1:5000/db:next")
 	u.expect(ann+"TAG=next mezzo up", 1, "the cluster's value counts.*add --yes")
 	u.expect(ann+"TAG=next mezzo up --strict", 1, "the cluster's value counts")
@@ -122,16 +122,16 @@ func (u *terminal) storeVariables() {
 	u.expect("mezzo exec db sh -c 'echo $URL'", 0, "^db://shop:swordfish@db\n$")
 	u.expect(ann+"mezzo run -q db sh -c 'echo $URL'", 0, "db://shop:swordfish@db\n")
 	u.expect("mezzo rollback db && mezzo exec db sh -c 'echo $URL'", 0, "db://shop:hunter2@db\n")
-	u.expect("mezzo variables rm PASSWORD MOOD TAG && mezzo up --plan --exit-code", 0, "!stored")
+	u.expect("mezzo variables rm PASSWORD MOOD TAG && mezzo up --dry-run --exit-code", 0, "!stored")
 }
 
 func (u *terminal) buildAgain() {
-	u.expect("mezzo up --plan --build", 0, "db: building", "web: has the same build as db", "!web: building")
+	u.expect("mezzo up --dry-run --build", 0, "db: building", "web: has the same build as db", "!web: building")
 	u.expect("mezzo run --no-deps -w / web true", 0, "!docker build")
 	u.expect("mezzo run --no-deps --user=root web true", 0, "docker build") // another member may have built the running image
-	u.expect("mezzo up --plan --pull web", 0, "docker build .* --pull ")
-	u.expect("echo >>app/Dockerfile; mezzo up --plan", 0, "web: building", `~ web +adjust\s+sources: changed`) // the image is the same
-	u.expect("echo 'networks: {default: {name: shop_defauld, external: true}}' >>compose.override.yaml; mezzo up --plan", 0,
+	u.expect("mezzo up --dry-run --pull web", 0, "docker build .* --pull ")
+	u.expect("echo >>app/Dockerfile; mezzo up --dry-run", 0, "web: building", `~ web +adjust\s+sources: changed`) // the image is the same
+	u.expect("echo 'networks: {default: {name: shop_defauld, external: true}}' >>compose.override.yaml; mezzo up --dry-run", 0,
 		"no other project of team default is in the external network shop_defauld; did you mean shop_default")
 }
 
@@ -143,5 +143,5 @@ func (u *terminal) refuseForeignImage() {
 	const refusal = "the image is for linux/s390x, which no connected agent can run"
 	u.expect("mezzo image push foreign.tar foreign && mezzo run upload://foreign true", 125, refusal)
 	u.expect(`echo 'services: {a: {image: "upload://foreign"}}' | mezzo up -f - -p other`, 1, refusal)
-	u.expect(`echo 'services: {a: {image: a, platform: linux/s390x}}' | mezzo up -f - -p other --plan`, 0, "each pulls the image for its own")
+	u.expect(`echo 'services: {a: {image: a, platform: linux/s390x}}' | mezzo up -f - -p other --dry-run`, 0, "each pulls the image for its own")
 }

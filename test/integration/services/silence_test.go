@@ -53,7 +53,7 @@ func TestSilentAgents(t *testing.T) {
 		c.Until("each agent has two tasks", func() bool {
 			return count(stopped, "10000") == 2 && count(frozen, "10000") == 2 && count(healthy, "10000") == 2
 		})
-		c.Mezzo("quota", "set", "default", "--limit=cpus:0.6", "--force")
+		c.Mezzo("roles", "quota", "set", "default", "--limit=cpus:0.6", "--force")
 		before := stopped.Processes("^sleep 10000")
 
 		stopped.Daemon.Signal(syscall.SIGTERM)

@@ -135,7 +135,7 @@ func (c *company) shareOneShop(shop string) {
 	spark.Typing("its own").Must(t, "secret", "put", "key")
 	c.root.Fails(t, "would share a quota", "team", "add", "spark")
 	c.ci.Fails(t, "may not manage accounts", "team", "add", "mine")
-	c.ci.Fails(t, "may not update_quotas", "quota", "set", "default", "--limit=cpus:100")
+	c.ci.Fails(t, "may not update_quotas", "roles", "quota", "set", "default", "--limit=cpus:100")
 }
 
 // addSecondTeam checks that a second team has nothing of the first.
@@ -326,11 +326,11 @@ func (c *company) protectPowers() {
 
 // waitForGuarantee checks that a member learns the allocator's reason for a run that fits on the agent.
 func (c *company) waitForGuarantee() {
-	c.root.Must(c.t, "quota", "set", "ops", "--guarantee=cpus:1000", "--force")
+	c.root.Must(c.t, "roles", "quota", "set", "ops", "--guarantee=cpus:1000", "--force")
 	c.ci.Must(c.t, "run", "-d", "--wait=0s", "--name=patient", "upload://box", "true")
 	c.until(c.ci, "headroom for guarantees", "ps")
 	c.ci.Must(c.t, "kill", "patient")
-	c.root.Must(c.t, "quota", "rm", "ops")
+	c.root.Must(c.t, "roles", "quota", "rm", "ops")
 }
 
 // removePerson removes the login that has submitted the shop. The shop and its history outlive that, and a restart.

@@ -45,6 +45,6 @@ services:
 
 		write("nowhere", "")
 		sh.Fails("mezzo up", "release 4 of shop has failed because of web; release 3 runs again")
-		sh.Succeeds("mezzo rollback shop --to 1 && mezzo releases", " undone ")
+		sh.Succeeds("mezzo rollback shop --release 1 && mezzo releases", " undone ")
 	})
 }

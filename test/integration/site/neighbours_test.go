@@ -172,7 +172,7 @@ func guestWorks(h *netns.Host) bool {
 func (s *neighbours) removeMezzo(h *netns.Host) {
 	h.Kill()
 	h.Sh(fmt.Sprintf(`pkill -KILL -f '^nc -ll'; printf 'work_dir=%s\nisolation=none\ncontainerd=private\n' >/run/agent.conf`, h.WorkDir()))
-	h.Sh(fmt.Sprintf("rm -r %s/meta; %s cleanup --config=/run/agent.conf --stop-tasks", h.WorkDir(), s.Binary))
+	h.Sh(fmt.Sprintf("rm -r %s/meta; %s admin cleanup --config=/run/agent.conf --stop-tasks", h.WorkDir(), s.Binary))
 }
 
 // checkCleanup removes mezzo from both machines.

@@ -29,9 +29,9 @@ func TestMastersAreLost(t *testing.T) {
 		s.addShop()
 		db, m := s.startLedger("{x-mezzo: {snapshots: 1h}}"), s.Masters[0]
 		s.await("mezzo volumes snapshots", "protected  1")
-		key := s.Write("mezzo.key", s.Mezzo("repository", "key"))
+		key := s.Write("mezzo.key", s.Mezzo("admin", "repository", "key"))
 		backup := s.Write("mezzo.backup", "")
-		s.Mezzo("backup", "create", backup, "--passphrase-file="+key)
+		s.Mezzo("admin", "backup", "create", backup, "--passphrase-file="+key)
 
 		first := db.home()
 		s.member.Succeeds("mezzo volumes move shop_data")
@@ -40,9 +40,9 @@ func TestMastersAreLost(t *testing.T) {
 		s.awaitRest()
 		m.Kill()
 		m.Sh("rm -r " + m.WorkDir())
-		m.Run(s.Binary, "backup", "restore", backup, "--passphrase-file="+key, "--work_dir="+m.WorkDir())
+		m.Run(s.Binary, "admin", "backup", "restore", backup, "--passphrase-file="+key, "--work_dir="+m.WorkDir())
 		m.Start(slices.DeleteFunc(slices.Clone(s.MasterArgs), func(a string) bool { return strings.HasPrefix(a, "--join=") })...)
-		s.Until("the pause has ended", func() bool { return s.SpawnMezzo("backup", "resume", "--yes").Wait() == 0 })
+		s.Until("the pause has ended", func() bool { return s.SpawnMezzo("admin", "backup", "resume", "--yes").Wait() == 0 })
 		db.keepsRows("a restore of the masters")
 		s.await("mezzo volumes snapshots shop_data", unknown.ID[:12])
 		s.await("mezzo volumes move shop_data " + first.Name)

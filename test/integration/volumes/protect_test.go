@@ -57,7 +57,7 @@ func TestProtection(t *testing.T) {
 		s.Logf("a viewer only lists")
 		viewer := s.AddUser(n.Client, "vera", "--team=shop", "--access=viewer")
 		viewer.Succeeds("mezzo volumes snapshots shop_data", first.ID[:12], "manual")
-		for _, verb := range []string{"snapshot", "protect", "unprotect", "snapshots rm --all", "snapshots verify", "snapshots scan"} {
+		for _, verb := range []string{"snapshot", "protect", "protect --off", "snapshots rm --all", "snapshots verify", "snapshots scan"} {
 			viewer.Fails("mezzo volumes "+verb+" shop_data", "may not change the services")
 		}
 

@@ -69,7 +69,7 @@ services:
 		c.Mezzo("team", "leave", "other", "heir")
 		c.Mezzo("team", "rm", "other")
 		c.Mezzo("team", "add", "other", "--reuse")
-		n.Expect("the webhooks of a later team", c.Mezzo("webhooks", "--team", "other", "-o", "json"), `"webhooks": ?\[\]`)
+		n.Expect("the webhooks of a later team", c.Mezzo("team", "webhooks", "--team", "other", "-o", "json"), `"webhooks": ?\[\]`)
 	})
 }
 

@@ -283,7 +283,7 @@ func (s *site) checkRefusal() {
 // know, as after a failover. The leader sends no update about such a task. This check leaves the cluster without an agent.
 func (s *site) checkRemovedAgent() {
 	agent := s.Get(operator.Call_GET_AGENTS).GetGetAgents().GetAgents()[0].GetAgentInfo().GetId().GetValue()
-	s.Mezzo("authority", "revoke", s.Agents[0].Name) // This makes the agent unreachable at once.
+	s.Mezzo("admin", "authority", "revoke", s.Agents[0].Name) // This makes the agent unreachable at once.
 	s.Agents[0].Kill()
 
 	// The programs wait at the same time, so the Python program gets a directory and an account of its own.

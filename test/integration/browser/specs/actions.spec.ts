@@ -40,8 +40,8 @@ test("an admin sets a quota, tears down a framework, and drains an agent", async
   await logIn(page, "test");
   await open(page, "Roles", "bob");
   await act(page, "Set quota", "mezzo roles quota set bob", (dialog) => dialog.getByLabel("cpus limit").fill("7.5"));
-  expect(await mezzo("test", "quota", "ls")).toContain("7.5");
-  await mezzo("test", "quota", "rm", "bob");
+  expect(await mezzo("test", "roles", "quota", "ls")).toContain("7.5");
+  await mezzo("test", "roles", "quota", "rm", "bob");
 
   await open(page, "Frameworks", name);
   await act(page, "Tear down", "mezzo frameworks teardown");

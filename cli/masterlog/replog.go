@@ -1,4 +1,6 @@
-package main
+// Package masterlog has `mezzo admin replog` and `mezzo admin state`, with which operators inspect and repair the masters' replicated
+// log. Unlike the other commands, they must work while no master leads, so they use the log's files and its private protocol.
+package masterlog
 
 import (
 	"context"
@@ -14,22 +16,29 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"mezzo/api/errs"
-	"mezzo/cli"
+	"mezzo/cli/internal/cmdutil"
 	"mezzo/client/election"
 	"mezzo/internal/workformat"
 	"mezzo/replog"
 	"mezzo/replog/paxos"
 )
 
+// Deps is what the commands need from their program.
+type Deps struct {
+	cmdutil.Deps
+	// Credentials returns those of the master on this machine, or nil. Closed masters serve the log over gRPC only to other masters.
+	Credentials func() []grpc.DialOption
+}
+
 // logOptions holds the flags shared by the subcommands of `mezzo admin replog` and `mezzo admin state`. They read
 // the replicated log either from running masters (--master) or from a stopped master's directory
 // (--dir).
 type logOptions struct {
-	p       process
-	deps    *cli.Deps   // has the caller's logins; nil for commands without --master
-	cluster cli.Cluster // --master and --context
+	deps    Deps
+	cluster cmdutil.Cluster // --master and --context
 	dir     string
 	output  string
 }
@@ -45,7 +54,7 @@ const (
 // addFlags registers --output on c, and --master and --dir if their bits are set in sources.
 func (o *logOptions) addFlags(c *cobra.Command, sources logSourceFlags) {
 	if sources&withMaster != 0 {
-		o.cluster.AddFlags(c, *o.deps)
+		o.cluster.AddFlags(c, o.deps.Deps)
 	}
 	if sources&withDir != 0 {
 		c.Flags().StringVar(&o.dir, "dir", "", "work_dir of a stopped master, or its log `directory`")
@@ -70,34 +79,34 @@ func (o *logOptions) source() (logSource, error) {
 		}
 		return offlineLog{logDir(o.dir)}, nil
 	}
-	addrs, err := o.cluster.Select(*o.deps)
+	addrs, err := o.cluster.Select(o.deps.Deps)
 	if err != nil {
 		return nil, err
 	}
-	l := onlineLog{addrs: addrs, credentials: localCredentials()}
-	if l.credentials != nil && o.deps.Logins.Context() == "" {
+	l := Online{Addrs: addrs, Credentials: o.deps.Credentials()}
+	if l.Credentials != nil && o.deps.Logins.Context() == "" {
 		return l, nil
 	}
-	return loginLog{l, *o.deps}, nil
+	return loginLog{l, o.deps.Deps}, nil
 }
 
-// logSource is a replicated log that the commands can inspect: an onlineLog or an offlineLog.
+// logSource is a replicated log that the commands can inspect: an Online or an offlineLog.
 type logSource interface {
 	// read calls visit for each entry in [from, to), in order. If to is 0, it reads to the end.
 	// chosen is true if a majority is known to have stored the entry, which makes it final.
 	read(ctx context.Context, from, to uint64, visit func(e paxos.Entry, chosen bool) error) error
-	// status describes each replica that the source knows of.
-	status(ctx context.Context) ([]replicaStatus, error)
+	// Status describes each replica that the source knows of.
+	Status(ctx context.Context) ([]ReplicaStatus, error)
 }
 
 // runningLog is a logSource whose masters run.
 type runningLog interface {
-	// changeMembership gives the replica at addr a vote, or takes it away.
-	changeMembership(ctx context.Context, addr string, add bool) error
+	// ChangeMembership gives the replica at addr a vote, or takes it away.
+	ChangeMembership(ctx context.Context, addr string, add bool) error
 }
 
-// replicaStatus is what `mezzo admin replog status` shows for a replica.
-type replicaStatus struct {
+// ReplicaStatus is what `mezzo admin replog status` shows for a replica.
+type ReplicaStatus struct {
 	Addr     string   `json:"addr"`               // the replica's address, or its directory if it does not run
 	Role     string   `json:"role"`               // its role in the log, or "not running" or "unreachable"
 	Ensemble string   `json:"ensemble,omitempty"` // ID of the group of replicas that share the log; empty if it has none yet
@@ -113,9 +122,9 @@ type replicaStatus struct {
 	Problem  string   `json:"problem,omitempty"`  // what is wrong with it; empty if nothing is
 }
 
-// logCommand returns `mezzo admin replog`, with which operators inspect and repair the masters' replicated
+// Command returns `mezzo admin replog`, with which operators inspect and repair the masters' replicated
 // log; see docs/operation/replog.md.
-func logCommand(p process, d cli.Deps) *cobra.Command {
+func Command(d Deps) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "replog",
 		Short: "Show and repair the replicated log of the masters",
@@ -124,13 +133,13 @@ copy in its work_dir. These commands read the log of running masters (--master),
 the directory of a stopped master (--dir).`,
 		Example: "  mezzo admin replog status\n  mezzo admin replog rm h3:5050",
 	}
-	c.AddCommand(logStatus(p, d), logRead(p, d), logVerify(p), logDump(p), logInitialize(p), logRecover(p))
-	c.AddCommand(logMember(p, d, true), logMember(p, d, false)) // add, rm
+	c.AddCommand(logStatus(d), logRead(d), logVerify(d), logDump(d), logInitialize(d), logRecover(d))
+	c.AddCommand(logMember(d, true), logMember(d, false)) // add, rm
 	return c
 }
 
-func logStatus(p process, d cli.Deps) *cobra.Command {
-	o := &logOptions{p: p, deps: &d}
+func logStatus(d Deps) *cobra.Command {
+	o := &logOptions{deps: d}
 	c := &cobra.Command{
 		Use: "status", Short: "Show the state of each replica, and which master leads", Args: cobra.NoArgs,
 		Example: "  mezzo admin replog status --master=h1:5050,h2:5050,h3:5050\n  mezzo admin replog status --dir=/var/lib/mezzo/master",
@@ -143,14 +152,14 @@ func logStatus(p process, d cli.Deps) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all, err := source.status(c.Context())
+			all, err := source.Status(c.Context())
 			if err != nil {
 				return err
 			}
 			if asJSON {
-				return printJSON(p.stdout, all)
+				return printJSON(d.Stdout, all)
 			}
-			return printStatus(p.stdout, all)
+			return printStatus(d.Stdout, all)
 		},
 	}
 	o.addFlags(c, withMaster|withDir)
@@ -159,7 +168,7 @@ func logStatus(p process, d cli.Deps) *cobra.Command {
 
 // printStatus prints a table of the replicas, followed by the membership according to the leader,
 // or else the first replica that reports any voters.
-func printStatus(out io.Writer, all []replicaStatus) error {
+func printStatus(out io.Writer, all []ReplicaStatus) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ADDR\tROLE\tMEMBER\tBEGIN\tEND\tDISK\tRELEASE\tPROBLEM")
 	for _, s := range all {
@@ -170,7 +179,7 @@ func printStatus(out io.Writer, all []replicaStatus) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(all, func(s replicaStatus) bool { return s.Role == "leads" }); i >= 0 {
+	if i := slices.IndexFunc(all, func(s ReplicaStatus) bool { return s.Role == "leads" }); i >= 0 {
 		all = all[i:] // only the leader knows the learners
 	}
 	for _, s := range all {
@@ -199,8 +208,8 @@ func formatMiB(n int64) string {
 	return strconv.FormatFloat(float64(n)/unit, 'f', 1, 64) + " MiB"
 }
 
-func logRead(p process, d cli.Deps) *cobra.Command {
-	o := &logOptions{p: p, deps: &d}
+func logRead(d Deps) *cobra.Command {
+	o := &logOptions{deps: d}
 	var from, to uint64
 	c := &cobra.Command{
 		Use: "read", Short: "Print the entries of the log", Args: cobra.NoArgs,
@@ -217,9 +226,9 @@ func logRead(p process, d cli.Deps) *cobra.Command {
 			return source.read(c.Context(), from, to, func(e paxos.Entry, chosen bool) error {
 				v := viewEntry(e, chosen)
 				if asJSON {
-					return json.NewEncoder(p.stdout).Encode(v)
+					return json.NewEncoder(d.Stdout).Encode(v)
 				}
-				_, err := fmt.Fprintln(p.stdout, v)
+				_, err := fmt.Fprintln(d.Stdout, v)
 				return err
 			})
 		},
@@ -231,8 +240,8 @@ func logRead(p process, d cli.Deps) *cobra.Command {
 }
 
 // logMember returns `mezzo admin replog add` if isAdd is true, and `mezzo admin replog rm` otherwise.
-func logMember(p process, d cli.Deps, isAdd bool) *cobra.Command {
-	o := &logOptions{p: p, deps: &d}
+func logMember(d Deps, isAdd bool) *cobra.Command {
+	o := &logOptions{deps: d}
 	c := &cobra.Command{
 		Use: "rm ADDR", Short: "Remove a master permanently: take its vote and revoke its certificate", Args: cobra.ExactArgs(1),
 		Long: `Remove a master that will not return. It loses its vote, and a secured cluster revokes its
@@ -260,14 +269,14 @@ others: masters that replace one in an unsecured cluster.`
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), 30*time.Second)
 		defer cancel()
-		return source.(runningLog).changeMembership(ctx, addrs[0], isAdd) // always online: this command has no --dir
+		return source.(runningLog).ChangeMembership(ctx, addrs[0], isAdd) // always online: this command has no --dir
 	}
 	o.addFlags(c, withMaster)
 	return c
 }
 
-func logVerify(p process) *cobra.Command {
-	o := &logOptions{p: p}
+func logVerify(d Deps) *cobra.Command {
+	o := &logOptions{deps: d}
 	c := &cobra.Command{
 		Use: "verify", Short: "Check the log of a stopped master: read all of it and compare checksums", Args: cobra.NoArgs,
 		Example: "  mezzo admin replog verify --dir=/var/lib/mezzo/master",
@@ -281,11 +290,11 @@ func logVerify(p process) *cobra.Command {
 			}
 			for _, s := range r.Segments {
 				if s.Torn > 0 {
-					fmt.Fprintf(p.stdout, "%s: a crash interrupted the write of the last %d bytes, from offset %d; the next start removes them\n",
+					fmt.Fprintf(d.Stdout, "%s: a crash interrupted the write of the last %d bytes, from offset %d; the next start removes them\n",
 						s.File, s.Torn, s.End)
 				}
 			}
-			_, err = fmt.Fprintf(p.stdout, "sound: %d positions from %d to %d in %d segments\n", r.Positions, r.First, r.Last, len(r.Segments))
+			_, err = fmt.Fprintf(d.Stdout, "sound: %d positions from %d to %d in %d segments\n", r.Positions, r.First, r.Last, len(r.Segments))
 			return err
 		},
 	}
@@ -294,8 +303,8 @@ func logVerify(p process) *cobra.Command {
 	return c
 }
 
-func logDump(p process) *cobra.Command {
-	o := &logOptions{p: p}
+func logDump(d Deps) *cobra.Command {
+	o := &logOptions{deps: d}
 	c := &cobra.Command{
 		Use: "dump", Short: "Print all records in the directory of a stopped master, outdated ones too", Args: cobra.NoArgs,
 		Example: "  mezzo admin replog dump --dir=/var/lib/mezzo/master",
@@ -303,7 +312,7 @@ func logDump(p process) *cobra.Command {
 			var writeErr error
 			err := replog.Dump(logDir(o.dir), func(line string) {
 				if writeErr == nil {
-					_, writeErr = fmt.Fprintln(p.stdout, line)
+					_, writeErr = fmt.Fprintln(d.Stdout, line)
 				}
 			})
 			return errors.Join(err, writeErr)
@@ -314,8 +323,8 @@ func logDump(p process) *cobra.Command {
 	return c
 }
 
-func logInitialize(p process) *cobra.Command {
-	o := &logOptions{p: p}
+func logInitialize(d Deps) *cobra.Command {
+	o := &logOptions{deps: d}
 	c := &cobra.Command{
 		Use: "initialize", Short: "Allow a master with --no-log_auto_initialize to create a new log", Args: cobra.NoArgs,
 		Long: `Run this once on each master of a new cluster. The masters create a log when all of
@@ -333,7 +342,7 @@ create a new, empty log by mistake.`,
 			if err := replog.Initialize(dir); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(p.stdout, "%s is initialized: start the master\n", dir)
+			_, err := fmt.Fprintf(d.Stdout, "%s is initialized: start the master\n", dir)
 			return err
 		},
 	}
@@ -342,8 +351,8 @@ create a new, empty log by mistake.`,
 	return c
 }
 
-func logRecover(p process) *cobra.Command {
-	o := &logOptions{p: p}
+func logRecover(d Deps) *cobra.Command {
+	o := &logOptions{deps: d}
 	acceptLoss := false
 	c := &cobra.Command{
 		Use: "recover", Short: "Continue with one master after the others are permanently lost", Args: cobra.NoArgs,
@@ -370,10 +379,10 @@ docs/operation/replog.md shows all steps.`,
 					removed = append(removed, m.Addr)
 				}
 			}
-			fmt.Fprintf(p.stdout, "%s is now the only member of the log. It has all positions below %d. Start its master.\n",
+			fmt.Fprintf(d.Stdout, "%s is now the only member of the log. It has all positions below %d. Start its master.\n",
 				r.After.Members[0].Addr, r.End)
 			if len(removed) > 0 {
-				fmt.Fprintf(p.stdout, "These lost their vote: %s. Before you start one of them again, remove the directory log in its work_dir.\n",
+				fmt.Fprintf(d.Stdout, "These lost their vote: %s. Before you start one of them again, remove the directory log in its work_dir.\n",
 					strings.Join(removed, ", "))
 			}
 			return nil

@@ -1,4 +1,4 @@
-package main
+package masterlog
 
 import (
 	"cmp"
@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,9 +20,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"mezzo/access/authority"
-	"mezzo/access/channel"
-	"mezzo/access/enroll"
 	"mezzo/api/errs"
 	api "mezzo/api/wire/replog"
 	"mezzo/internal/liveness"
@@ -66,7 +62,7 @@ func (l offlineLog) read(_ context.Context, from, to uint64, visit func(paxos.En
 	return nil
 }
 
-func (l offlineLog) status(context.Context) ([]replicaStatus, error) {
+func (l offlineLog) Status(context.Context) ([]ReplicaStatus, error) {
 	r, err := replog.Verify(l.dir)
 	if err != nil {
 		return nil, err
@@ -81,7 +77,7 @@ func (l offlineLog) status(context.Context) ([]replicaStatus, error) {
 	if r.Positions > 0 { // there are entries, and r.Last is the highest position
 		end = max(end, r.Last+1)
 	}
-	s := replicaStatus{
+	s := ReplicaStatus{
 		Addr: l.dir, Role: "not running", Member: r.Member.String(), Begin: state.Begin, End: end,
 		Promised: uint64(state.Promised), Quorum: state.Members.Quorum(),
 	}
@@ -100,32 +96,21 @@ func (l offlineLog) status(context.Context) ([]replicaStatus, error) {
 	for _, seg := range r.Segments {
 		s.Bytes += seg.Size
 	}
-	return []replicaStatus{s}, nil
+	return []ReplicaStatus{s}, nil
 }
 
-// onlineLog is a logSource that queries running masters over gRPC.
-type onlineLog struct {
-	addrs []string
-	// credentials hold a master's certificate; nil if there is none, which is enough for open masters.
-	credentials []grpc.DialOption
-}
-
-// localCredentials returns the credentials of the master on this machine, which root can read, or nil. Closed
-// masters serve the log over gRPC only to other masters.
-func localCredentials() []grpc.DialOption {
-	dir := cmp.Or(os.Getenv("MEZZO_IDENTITY"), identityDir("/var/lib/mezzo/master", authority.Master))
-	m, err := enroll.Open(context.Background(), enroll.Config{Dir: dir, Log: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		return nil
-	}
-	return []grpc.DialOption{grpc.WithTransportCredentials(channel.Credentials(m.Identity, authority.Master))}
+// Online is a logSource that queries running masters over gRPC.
+type Online struct {
+	Addrs []string
+	// Credentials hold a master's certificate; nil if there is none, which is enough for open masters.
+	Credentials []grpc.DialOption
 }
 
 // dial returns a client for the replica at addr, and a function that closes its connection.
-func (l onlineLog) dial(addr string) (api.ReplicaClient, func() error, error) {
+func (l Online) dial(addr string) (api.ReplicaClient, func() error, error) {
 	conn, err := rpc.NewClient(addr, append([]grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxMessageBytes)),
-	}, l.credentials...)...)
+	}, l.Credentials...)...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("reach replica %s: %w", addr, err)
 	}
@@ -158,17 +143,17 @@ func replicaError(addr string, err error) error {
 	return fmt.Errorf("replica %s: %s: %w", addr, s.Message(), class)
 }
 
-// status queries the replicas in l.addrs, and any further members that they report.
-func (l onlineLog) status(ctx context.Context) (all []replicaStatus, err error) {
-	addrs := slices.Clone(l.addrs)
+// Status queries the replicas in l.Addrs, and any further members that they report.
+func (l Online) Status(ctx context.Context) (all []ReplicaStatus, err error) {
+	addrs := slices.Clone(l.Addrs)
 	for len(all) < len(addrs) {
 		// Ask in parallel, so that the timeouts of silent replicas don't add up.
 		unasked := addrs[len(all):]
-		statuses := make([]replicaStatus, len(unasked))
+		statuses := make([]ReplicaStatus, len(unasked))
 		members := make([][]string, len(unasked))
 		var wg sync.WaitGroup
 		for i, addr := range unasked {
-			wg.Go(func() { statuses[i], members[i] = l.statusOf(ctx, addr) })
+			wg.Go(func() { statuses[i], members[i] = l.StatusOf(ctx, addr) })
 		}
 		wg.Wait()
 		all = append(all, statuses...)
@@ -180,20 +165,20 @@ func (l onlineLog) status(ctx context.Context) (all []replicaStatus, err error) 
 	}
 	// The caller may know a replica under another address than the other replicas do.
 	for i := len(all) - 1; i >= 0; i-- {
-		if all[i].Member != "" && slices.ContainsFunc(all[i+1:], func(s replicaStatus) bool { return s.Member == all[i].Member }) {
+		if all[i].Member != "" && slices.ContainsFunc(all[i+1:], func(s ReplicaStatus) bool { return s.Member == all[i].Member }) {
 			all = slices.Delete(all, i, i+1)
 		}
 	}
 	// List the replicas that know the most voters first; printStatus shows the first one's
 	// membership.
-	slices.SortStableFunc(all, func(a, b replicaStatus) int { return len(b.Voters) - len(a.Voters) })
+	slices.SortStableFunc(all, func(a, b ReplicaStatus) int { return len(b.Voters) - len(a.Voters) })
 	return all, nil
 }
 
-// statusOf returns the status of one replica and the addresses of the members that it knows.
+// StatusOf returns the status of one replica and the addresses of the members that it knows.
 // Failures are reported in s.Problem.
-func (l onlineLog) statusOf(ctx context.Context, addr string) (s replicaStatus, members []string) {
-	s = replicaStatus{Addr: addr, Role: "unreachable"}
+func (l Online) StatusOf(ctx context.Context, addr string) (s ReplicaStatus, members []string) {
+	s = ReplicaStatus{Addr: addr, Role: "unreachable"}
 	client, closeConn, err := l.dial(addr)
 	if err != nil {
 		s.Problem = err.Error()
@@ -240,7 +225,7 @@ func (l onlineLog) statusOf(ctx context.Context, addr string) (s replicaStatus, 
 
 // read streams the entries from the first replica that is available. If that replica fails, the next
 // one continues after the last entry that was visited.
-func (l onlineLog) read(ctx context.Context, from, to uint64, visit func(paxos.Entry, bool) error) error {
+func (l Online) read(ctx context.Context, from, to uint64, visit func(paxos.Entry, bool) error) error {
 	var problems []error
 	for _, addr := range l.responsiveFirst(ctx) {
 		err := l.readReplica(ctx, addr, from, to, func(e paxos.Entry, chosen bool) error {
@@ -255,18 +240,18 @@ func (l onlineLog) read(ctx context.Context, from, to uint64, visit func(paxos.E
 	return errors.Join(problems...)
 }
 
-// responsiveFirst returns l.addrs, beginning with the first replica that answers.
-func (l onlineLog) responsiveFirst(ctx context.Context) []string {
-	i, _ := liveness.First(ctx, l.addrs, func(ctx context.Context, addr string) (int, error) { // 0 if none answers
-		if s, _ := l.statusOf(ctx, addr); s.Role == "unreachable" {
+// responsiveFirst returns l.Addrs, beginning with the first replica that answers.
+func (l Online) responsiveFirst(ctx context.Context) []string {
+	i, _ := liveness.First(ctx, l.Addrs, func(ctx context.Context, addr string) (int, error) { // 0 if none answers
+		if s, _ := l.StatusOf(ctx, addr); s.Role == "unreachable" {
 			return 0, errs.Unavailable
 		}
-		return slices.Index(l.addrs, addr), nil
+		return slices.Index(l.Addrs, addr), nil
 	})
-	return slices.Concat(l.addrs[i:], l.addrs[:i])
+	return slices.Concat(l.Addrs[i:], l.Addrs[:i])
 }
 
-func (l onlineLog) readReplica(ctx context.Context, addr string, from, to uint64, visit func(paxos.Entry, bool) error) error {
+func (l Online) readReplica(ctx context.Context, addr string, from, to uint64, visit func(paxos.Entry, bool) error) error {
 	client, closeConn, err := l.dial(addr)
 	if err != nil {
 		return err
@@ -304,11 +289,11 @@ func (l onlineLog) readReplica(ctx context.Context, addr string, from, to uint64
 const electionWait = 5 * time.Second
 
 // findLeader returns the address of the leading replica, or "" if none is elected in time.
-func (l onlineLog) findLeader(ctx context.Context) string {
+func (l Online) findLeader(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, electionWait)
 	defer cancel()
 	leads := func(ctx context.Context, addr string) (string, error) {
-		if s, _ := l.statusOf(ctx, addr); s.Role != "leads" {
+		if s, _ := l.StatusOf(ctx, addr); s.Role != "leads" {
 			return "", errs.Unavailable
 		}
 		return addr, nil
@@ -316,8 +301,8 @@ func (l onlineLog) findLeader(ctx context.Context) string {
 	retry := liveness.NewRetry(backoff.Cluster)
 	for {
 		var anyUp atomic.Bool
-		leader, err := liveness.First(ctx, l.addrs, func(ctx context.Context, addr string) (string, error) {
-			s, members := l.statusOf(ctx, addr)
+		leader, err := liveness.First(ctx, l.Addrs, func(ctx context.Context, addr string) (string, error) {
+			s, members := l.StatusOf(ctx, addr)
 			if s.Role == "leads" {
 				return addr, nil
 			}
@@ -332,12 +317,12 @@ func (l onlineLog) findLeader(ctx context.Context) string {
 	}
 }
 
-// changeMembership asks the leader to add or remove a member.
-func (l onlineLog) changeMembership(ctx context.Context, addr string, add bool) error {
+// ChangeMembership asks the leader to add or remove a member.
+func (l Online) ChangeMembership(ctx context.Context, addr string, add bool) error {
 	leader := l.findLeader(ctx)
 	if leader == "" {
 		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo admin replog recover --help` if too many are permanently lost: %w",
-			strings.Join(l.addrs, ", "), errs.Unavailable)
+			strings.Join(l.Addrs, ", "), errs.Unavailable)
 	}
 	if !add {
 		if err := l.checkQuorumWithout(ctx, leader, addr); err != nil {
@@ -360,16 +345,16 @@ func (l onlineLog) changeMembership(ctx context.Context, addr string, add bool) 
 }
 
 // checkQuorumWithout returns an error if too few of the voters run for the log to work without the one at addr.
-func (l onlineLog) checkQuorumWithout(ctx context.Context, leader, addr string) error {
-	l.addrs = []string{leader}
-	all, err := l.status(ctx)
-	i := slices.IndexFunc(all, func(s replicaStatus) bool { return s.Role == "leads" })
+func (l Online) checkQuorumWithout(ctx context.Context, leader, addr string) error {
+	l.Addrs = []string{leader}
+	all, err := l.Status(ctx)
+	i := slices.IndexFunc(all, func(s ReplicaStatus) bool { return s.Role == "leads" })
 	if err != nil || i < 0 || !slices.Contains(all[i].Voters, addr) {
 		return err // the leader refuses what is wrong besides
 	}
 	others := slices.DeleteFunc(slices.Clone(all[i].Voters), func(voter string) bool { return voter == addr })
 	down := slices.DeleteFunc(slices.Clone(others), func(voter string) bool {
-		return slices.ContainsFunc(all, func(s replicaStatus) bool { return s.Addr == voter && (s.Role == "leads" || s.Role == "follows") })
+		return slices.ContainsFunc(all, func(s ReplicaStatus) bool { return s.Addr == voter && (s.Role == "leads" || s.Role == "follows") })
 	})
 	if len(down) > 0 && len(others)-len(down) <= len(others)/2 {
 		return fmt.Errorf("without %s there would be no quorum, because no voter answers at %s: start or remove that first: %w",

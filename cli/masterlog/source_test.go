@@ -1,4 +1,4 @@
-package main
+package masterlog
 
 import (
 	"net"
@@ -31,7 +31,7 @@ func (f fakeReplica) Read(r *api.ReadRequest, stream api.Replica_ReadServer) err
 
 // TestReadResumes checks that each entry is read once if a replica fails in the middle of its stream.
 func TestReadResumes(t *testing.T) {
-	var source onlineLog
+	var source Online
 	// The first replica fails after position 2. The second has all positions up to 4.
 	for _, replica := range []fakeReplica{{end: 3, err: status.Error(codes.Unavailable, "stopping")}, {end: 5}} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -42,7 +42,7 @@ func TestReadResumes(t *testing.T) {
 		api.RegisterReplicaServer(server, replica)
 		go func() { _ = server.Serve(l) }()
 		t.Cleanup(server.Stop)
-		source.addrs = append(source.addrs, l.Addr().String())
+		source.Addrs = append(source.Addrs, l.Addr().String())
 	}
 	var got []uint64
 	const from, toEnd = 1, 0 // an upper bound of 0 reads to the end of the log

@@ -1,4 +1,4 @@
-package main
+package masterlog
 
 import (
 	"context"
@@ -14,14 +14,13 @@ import (
 
 	"mezzo/api/errs"
 	api "mezzo/api/wire/replog"
-	"mezzo/cli"
 	"mezzo/master/registry"
 	"mezzo/replog/paxos"
 )
 
-// stateCommand returns `mezzo admin state`, a read-only view of the variables (named, versioned values) in
+// StateCommand returns `mezzo admin state`, a read-only view of the variables (named, versioned values) in
 // the replicated log.
-func stateCommand(p process, d cli.Deps) *cobra.Command {
+func StateCommand(d Deps) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "state",
 		Short: "Show the variables in the replicated log",
@@ -31,7 +30,7 @@ of frameworks. Read them from running masters (--master), or from the directory 
 stopped master (--dir).`,
 		Example: "  sudo mezzo admin state\n  sudo mezzo admin state get registry/maintenance",
 	}
-	c.AddCommand(stateList(p, d), stateGet(p, d))
+	c.AddCommand(stateList(d), stateGet(d))
 	return c
 }
 
@@ -81,8 +80,8 @@ func readVariables(ctx context.Context, source logSource, stderr io.Writer) (map
 	return all, err
 }
 
-func stateList(p process, d cli.Deps) *cobra.Command {
-	o := &logOptions{p: p, deps: &d}
+func stateList(d Deps) *cobra.Command {
+	o := &logOptions{deps: d}
 	c := &cobra.Command{
 		Use: "ls [PREFIX]", Short: "List all variables, or those with a prefix", Args: cobra.MaximumNArgs(1),
 		Example: "  mezzo admin state ls registry/agent/",
@@ -95,7 +94,7 @@ func stateList(p process, d cli.Deps) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all, err := readVariables(c.Context(), source, p.stderr)
+			all, err := readVariables(c.Context(), source, d.Stderr)
 			if err != nil {
 				return err
 			}
@@ -108,9 +107,9 @@ func stateList(p process, d cli.Deps) *cobra.Command {
 			}
 			slices.SortFunc(list, func(a, b variable) int { return strings.Compare(a.Name, b.Name) })
 			if asJSON {
-				return printJSON(p.stdout, list)
+				return printJSON(d.Stdout, list)
 			}
-			w := tabwriter.NewWriter(p.stdout, 0, 0, 2, ' ', 0)
+			w := tabwriter.NewWriter(d.Stdout, 0, 0, 2, ' ', 0)
 			fmt.Fprintln(w, "NAME\tVERSION\tBYTES")
 			for _, v := range list {
 				fmt.Fprintf(w, "%s\t%d\t%d\n", v.Name, v.Version, v.Bytes)
@@ -122,8 +121,8 @@ func stateList(p process, d cli.Deps) *cobra.Command {
 	return c
 }
 
-func stateGet(p process, d cli.Deps) *cobra.Command {
-	o := &logOptions{p: p, deps: &d}
+func stateGet(d Deps) *cobra.Command {
+	o := &logOptions{deps: d}
 	c := &cobra.Command{
 		Use: "get NAME", Short: "Print the value of a variable", Args: cobra.ExactArgs(1),
 		Long:    "Print the value of a variable: as JSON if it belongs to the registry, otherwise unchanged.",
@@ -133,7 +132,7 @@ func stateGet(p process, d cli.Deps) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all, err := readVariables(c.Context(), source, p.stderr)
+			all, err := readVariables(c.Context(), source, d.Stderr)
 			if err != nil {
 				return err
 			}
@@ -155,7 +154,7 @@ func stateGet(p process, d cli.Deps) *cobra.Command {
 				}
 				text = append(text, '\n')
 			}
-			_, err = p.stdout.Write(text)
+			_, err = d.Stdout.Write(text)
 			return err
 		},
 	}
