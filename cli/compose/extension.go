@@ -30,7 +30,6 @@ type extension struct {
 	Disk           string          `json:"disk"`
 	PullSecret     string          `json:"pull_secret"`
 	Disposable     bool            `json:"disposable_volumes"`
-	Revocable      *bool           `json:"revocable"` // the old spelling of Preemptible
 	Failover       bool            `json:"failover"`
 	HTTPS          any             `json:"https"`         // a string, or a list of strings
 	RedirectFrom   any             `json:"redirect_from"` // likewise
@@ -57,7 +56,7 @@ func (s *service) extension() {
 	s.out.Rollback.Deadline = x.UpdateDeadline
 	s.task.Image.PullSecret = x.PullSecret
 	s.task.DisposableVolumes = x.Disposable
-	s.task.Size.Revocable = *cmp.Or(x.Preemptible, x.Revocable, new(false))
+	s.task.Size.Revocable = *cmp.Or(x.Preemptible, new(false))
 	x.Preemptible = nil // The key does not make a service a job.
 	s.task.Failover = x.Failover
 	s.sites(x.HTTPS)

@@ -157,7 +157,6 @@ var serviceRules = []rule{
 	{"x-mezzo.cores", Honoured, "gives each task that many [whole cores](../guides/cores.md) for itself, instead of `cpus`"},
 	{"x-mezzo.disk", Honoured, "reserves and limits the disk space of a task, such as `10g`"},
 	{"x-mezzo.preemptible", Honoured, "`true` makes a job or a service run only on [idle capacity](../guides/preemptible.md)"},
-	{"x-mezzo.revocable", Honoured, "the old spelling of `x-mezzo.preemptible`"},
 	{"x-mezzo.pull_secret", Honoured,
 		"the [secret](../guides/secrets.md#pull-a-private-image) with credentials for the image's registry, instead of the team's"},
 }

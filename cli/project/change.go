@@ -102,7 +102,7 @@ func preview(
 	if err != nil {
 		return explainRefusal(err)
 	}
-	questions := append(takeRisks(plan), versionQuestion(command, plan)...)
+	questions := takeRisks(plan)
 	answers.preview = d.Stderr
 	if !o.JSON() {
 		answers.preview = d.Stdout

@@ -162,7 +162,7 @@ func confirmPlans(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ans
 		if err != nil {
 			return explainRefusal(err)
 		}
-		if err := answers.settle(ctx, d, append(takeRisks(plan), versionQuestion(command, plan)...)...); err != nil {
+		if err := answers.settle(ctx, d, takeRisks(plan)...); err != nil {
 			return err
 		}
 		commands[i].StopFirst = plan.StopFirst

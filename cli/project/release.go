@@ -1,7 +1,6 @@
 package project
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,7 +101,7 @@ func failureText(r *services.Release) string {
 
 // RollbackCommand returns `mezzo rollback`.
 func RollbackCommand(d cmdutil.Deps) *cobra.Command {
-	var number, to uint64
+	var number uint64
 	cmd := &cobra.Command{
 		Use:   "rollback [PROJECT|SERVICE]",
 		Short: "Return a project, or one service, to an earlier release",
@@ -120,9 +119,6 @@ With SERVICE, only that service is rolled back; ` + "`mezzo describe SERVICE` li
 		Args: cmdutil.ArgCount("", 0, 1),
 	}
 	cmd.Flags().Uint64Var(&number, "release", 0, "the `number` of the release (default: the last that has worked)")
-	cmd.Flags().Uint64Var(&to, "to", 0, "the old spelling of --release; for a service, the internal `number` of a version")
-	_ = cmd.Flags().MarkHidden("to") // the flag exists
-	cmd.MarkFlagsMutuallyExclusive("release", "to")
 	var data services.DataChoice
 	AddDataFlags(cmd.Flags(), &data)
 	addYesFlag(cmd.Flags())
@@ -134,24 +130,13 @@ With SERVICE, only that service is rolled back; ` + "`mezzo describe SERVICE` li
 			return nil, err
 		}
 		if s.Service == nil {
-			return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: cmp.Or(number, to), Data: data, DryRun: *dryRun}}, nil
+			return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Data: data, DryRun: *dryRun}}, nil
 		}
 		if s.Project.Name != ref && slices.ContainsFunc(c.Projects, func(p services.Project) bool { return p.Name == ref }) {
 			return nil, fmt.Errorf("%s is both a project and a service; write %[1]s/ for the project, or %s", ref, s)
 		}
-		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Version: to, Data: data, DryRun: *dryRun}}, nil
+		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Data: data, DryRun: *dryRun}}, nil
 	})
-}
-
-// versionQuestion returns a question if the plan of `mezzo rollback SERVICE --to N` returns to another release than N.
-func versionQuestion(command services.Command, plan *services.Plan) []question {
-	isMeant := func(c services.Change) bool { return c.Service == command.Service && c.Release == command.Version }
-	if command.Version == 0 || slices.ContainsFunc(plan.Changes, isMeant) {
-		return nil
-	}
-	problem := fmt.Sprintf("for a service, --to takes an internal version number, which need not be that of release %d; "+
-		"to name a release, use --release", command.Version)
-	return []question{{problem, "Roll back to that version?", yesFlag}}
 }
 
 // failedRelease returns the release that the plan has made if that has failed, or nil.

@@ -124,7 +124,6 @@ func TestUsable(t *testing.T) {
 		"full of borrowers":          {views.Agent{Borrowed: views.Amounts{CPUs: 256}, Idle: &views.Amounts{}}, 256},
 		"a role has a part":          {views.Agent{Idle: &views.Amounts{CPUs: 192}}, 192},
 		"a role has all":             {views.Agent{Idle: &views.Amounts{}}, 0},
-		"lacks the workload":         {views.Agent{Version: "0.3.0 (aab8fa24)"}, 0},
 	} {
 		c.agent.State, c.agent.Total = views.AgentActive, views.Amounts{CPUs: 256, MemBytes: 1 << 40}
 		var free float64

@@ -204,10 +204,9 @@ func freeCPUs(a *views.Agent) float64 {
 // choose returns the agents with the IDs in named. Without any, it takes one agent of each size before it takes a second one,
 // prefers those with few tasks, and takes only one agent of a machine.
 func choose(all []views.Agent, named []string) (chosen []views.Agent, err error) {
-	const needs = "is active, runs mezzo 0.4.0 or later, and has 0.5 CPUs and 288 MiB that nothing uses or reserves; see `mezzo agents`"
+	const needs = "is active, and has 0.5 CPUs and 288 MiB that nothing uses or reserves; see `mezzo agents`"
 	usable := slices.DeleteFunc(slices.Clone(all), func(a views.Agent) bool {
-		return a.State != views.AgentActive || strings.HasPrefix(a.Version, "0.3.") ||
-			freeCPUs(&a) < minFreeCPUs || a.Total.MemBytes-a.Allocated.MemBytes < 3*taskMiB<<20
+		return a.State != views.AgentActive || freeCPUs(&a) < minFreeCPUs || a.Total.MemBytes-a.Allocated.MemBytes < 3*taskMiB<<20
 	})
 	if len(named) > 0 {
 		chosen = slices.DeleteFunc(usable, func(a views.Agent) bool { return !slices.Contains(named, a.ID) })

@@ -128,10 +128,6 @@ func copyResults(
 		}
 	}
 	err := results.Download(ctx, op, job, name, links, unpack)
-	if errors.Is(err, results.ErrOldAgent) {
-		task := output.ShellWord(resolve.TaskIDOf(job))
-		return fmt.Errorf("%w; until then, `mezzo cp %s:PATH DIR` copies whatever the task has left", err, task)
-	}
 	if err == nil && skipped() {
 		err = &results.MissingError{Cause: results.Special, Err: errors.New("the copy lacks the files that were skipped")}
 	}

@@ -57,6 +57,8 @@ func TestQuotedCommandsExist(t *testing.T) {
 			return err
 		case d.IsDir() && slices.Contains([]string{".git", ".e2e", "node_modules", "design"}, d.Name()): // design notes name rejected commands
 			return filepath.SkipDir
+		case d.Name() == "CHANGELOG.md": // it names removed commands
+			return nil
 		case !slices.Contains([]string{".go", ".md", ".yml", ".conf"}, filepath.Ext(path)) || strings.HasSuffix(path, "_test.go"):
 			return nil
 		}

@@ -80,9 +80,9 @@ func TestLog(t *testing.T) {
 	expectError(t, "admin state get registry/role/none"+online, `there is no variable "registry/role/none"`)
 	expectUsesContext(t, addr, "admin state ls", "admin state get registry/role/web", "admin replog read")
 	// Nothing listens on 127.0.0.1:1.
-	expectError(t, "replog add 127.0.0.1:1"+online, "which never contacted the leader")
-	expectError(t, "replog rm "+addr+online, "the only member")
-	expectError(t, "replog rm h9"+online, "which is not a member")
+	expectError(t, "admin replog add 127.0.0.1:1"+online, "which never contacted the leader")
+	expectError(t, "admin replog rm "+addr+online, "the only member")
+	expectError(t, "admin replog rm h9"+online, "which is not a member")
 	expectError(t, "admin replog status --output=xml"+online, "want table or json")
 	expectError(t, "admin replog read --dir=/x"+online, "can't be combined with --master")
 	expectError(t, "admin replog read --master=127.0.0.1:1", "127.0.0.1:1")
@@ -105,8 +105,8 @@ func TestLog(t *testing.T) {
 	expectOutput(t, "admin replog read"+offline, "put registry/role/web")
 	// The master stopped before it recorded that the entry is chosen (final), so `state get` ignores it.
 	expectError(t, "admin state get registry/role/web"+offline, "on are left out")
-	expectError(t, "replog verify --dir="+t.TempDir(), "has no log")
-	expectError(t, "replog verify", `required flag(s) "dir"`)
+	expectError(t, "admin replog verify --dir="+t.TempDir(), "has no log")
+	expectError(t, "admin replog verify", `required flag(s) "dir"`)
 
 	// The weights survive a restart.
 	r = startDaemon(t, nil, "mezzo", "master", "--ip=127.0.0.1", "--insecure", "--port="+port, "--work_dir="+dir)
@@ -131,7 +131,7 @@ func TestLogInitialize(t *testing.T) {
 	if code := r.stop(t); code != 0 {
 		t.Errorf("exit code %d; stderr:\n%s", code, r.stderr.String())
 	}
-	expectOutput(t, "replog initialize --dir="+dir, filepath.Join(dir, "log")+" is initialized")
+	expectOutput(t, "admin replog initialize --dir="+dir, filepath.Join(dir, "log")+" is initialized")
 	r = startDaemon(t, nil, args...)
 	r.get(t, addr, "/state", &struct{}{})
 	if code := r.stop(t); code != 0 {

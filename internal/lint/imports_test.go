@@ -75,7 +75,7 @@ var importRules = []importRule{
 		"certificates need only the list of names, and their keys reach no other part of the orchestrator"},
 	{"uploads", []string{"access/...", "replog/state"},
 		"the store of uploads runs beside the master, and knows neither it nor containerd"},
-	{"backup", []string{"access/...", "uploads", "master/history", "master/registry", "master/upgrade/lenders", "replog/..."},
+	{"backup", []string{"access/...", "uploads", "master/history", "master/registry", "replog/..."},
 		"a backup knows what masters store, but neither their loop nor the services"},
 	{"backup/repository", []string{"access/...", "client/repository", "replog/state"},
 		"the keys and places of snapshots know neither the master nor the services"},

@@ -114,10 +114,9 @@ func TestQueueCountsWhatItOmits(t *testing.T) {
 	}
 }
 
-func TestArrayOfBulkyTasksIsRefusedDuringAnUpgrade(t *testing.T) {
+func TestGangOfBulkyTasksIsRefused(t *testing.T) {
 	w := crowd(t, 1)
-	w.core.OneOffs().Mixed = true
-	w.submitOneOff("a", []string{"array=1000", `{"job":{"task":{"command":["` + strings.Repeat("x", 20_000) + `"]}}}`})
+	w.submitOneOff("a", []string{"gang=256", `{"job":{"task":{"command":["` + strings.Repeat("x", 40_000) + `"]}}}`})
 	if !strings.Contains(fmt.Sprint(w.log), "a task of this size can have") {
 		t.Errorf("got %q", w.log)
 	}

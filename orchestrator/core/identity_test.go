@@ -26,7 +26,6 @@ import (
 //	clone HOST NEW               a new agent has a copy of that one's disk, with its ID
 //	copies                       shows each copy that no service gets
 //	mounts                       shows the volumes of each task, and how many writes each has had
-//	features                     shows whether the records require the feature volume-aliases
 //	undelete VOLUME [replace]
 //
 // `plan`, `submit`, `try`, `do` and `up` take data=keep+leave+share+rerun+skip, and `plan` and `submit` take dir=DIRECTORY[:instance].
@@ -89,7 +88,6 @@ func init() {
 			}
 			w.failover(0)
 		},
-		"features": func(w *world, _ []string) { w.print("needs volume-aliases: %t", w.core.HasAliases()) },
 		"undelete": func(w *world, args []string) { w.playTransfer("undelete", args, nil) },
 	})
 }

@@ -17,9 +17,9 @@ import (
 	"mezzo/orchestrator/core/state"
 )
 
-// submitArray submits the largest array whose elements are all jobs, as during an upgrade. It has a variable of that many bytes.
-func (l *large) submitArray(id string, bytes int, terms api.Terms) error {
-	terms.Array, l.OneOffs().Mixed = api.MaxListed, true
+// submitGang submits the largest gang, whose ranks are all jobs. It has a variable of that many bytes.
+func (l *large) submitGang(id string, bytes int, terms api.Terms) error {
+	terms.Gang = api.MaxGang
 	sub := &api.OneOffSubmission{ID: id, Terms: terms, Job: spec.OneOff{Name: "a", Task: parseService("a cpus=8").Task}}
 	sub.Job.Task.Env = []spec.Variable{{Name: "DATA", Value: strings.Repeat("x", bytes)}}
 	next, err := l.OneOffs().Plan(sub)
@@ -29,9 +29,9 @@ func (l *large) submitArray(id string, bytes int, terms api.Terms) error {
 	return err
 }
 
-// TestLargestArrays checks that the records of each Flush fit into the 8 MiB of a transaction, and that a failure reaches
+// TestLargestGangs checks that the records of each Flush fit into the 8 MiB of a transaction, and that a failure reaches
 // all that waits for it, although it ends more jobs than the core keeps results of.
-func TestLargestArrays(t *testing.T) {
+func TestLargestGangs(t *testing.T) {
 	testenv.Costly(t)
 	l := newLarge(1)
 	l.offers = nil
@@ -44,13 +44,13 @@ func TestLargestArrays(t *testing.T) {
 			t.Errorf("one flush saves %d bytes", bytes)
 		}
 	}
-	size := 10_000
-	for l.submitArray("first", size, api.Terms{}) != nil {
+	size := 30_000
+	for l.submitGang("first", size, api.Terms{}) != nil {
 		size -= 100
 	}
 	fits(l.Flush(l.now))
-	for i := range 12 {
-		if err := l.submitArray(fmt.Sprint("next", i), 0, api.Terms{After: []api.Prerequisite{{ID: "first"}}}); err != nil {
+	for i := range 48 {
+		if err := l.submitGang(fmt.Sprint("next", i), 0, api.Terms{After: []api.Prerequisite{{ID: "first"}}}); err != nil {
 			t.Fatal(err)
 		}
 		fits(l.Flush(l.now))
@@ -65,7 +65,7 @@ func TestLargestArrays(t *testing.T) {
 			}
 		}
 	})
-	if left := len(l.OneOffs().List(l.now, "").Jobs); dropped != 12*api.MaxListed || left > 0 {
+	if left := len(l.OneOffs().List(l.now, "").Jobs); dropped != 48*(api.MaxGang+1) || left > 0 {
 		t.Errorf("%d jobs were dropped for their prerequisite, and the queue still has %d entries", dropped, left)
 	}
 }
@@ -77,11 +77,10 @@ func BenchmarkQueue(b *testing.B) {
 	for n := 0; b.Loop(); {
 		for len(l.store.OneOffs.Services) < 10_000 {
 			n++
-			if err := l.submitArray(fmt.Sprint("a", n), 0, api.Terms{}); err != nil {
-				b.Fatal(err)
-			}
-			l.Flush(l.now)
+			sub := &api.OneOffSubmission{ID: fmt.Sprint("a", n), Job: spec.OneOff{Name: "a", Task: parseService("a cpus=8").Task}}
+			l.OneOffs().Submit(l.now, sub, must(l.OneOffs().Plan(sub)), state.Author{Name: "ann"}, nil)
 		}
+		l.Flush(l.now)
 		l.now = l.now.Add(time.Millisecond)
 		l.Handle(l.now, event.Offers{Offers: l.offers})
 		a := l.Flush(l.now).Accept[0]
@@ -112,13 +111,15 @@ func TestResumeWithManyJobs(t *testing.T) {
 	l, records := newLarge(1), map[string][]byte{}
 	plain := &api.OneOffSubmission{ID: "plain", Job: spec.OneOff{Name: "a", Task: parseService("a").Task}}
 	l.OneOffs().Submit(l.now, plain, must(l.OneOffs().Plan(plain)), state.Author{}, nil)
-	for i := range 11 {
-		if err := l.submitArray(fmt.Sprint("z", i), 0, api.Terms{}); err != nil {
+	for i := range 44 {
+		if err := l.submitGang(fmt.Sprint("z", i), 0, api.Terms{}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, r := range l.Flush(l.now).Save {
-		records[r.Key] = r.Value
+		if records[r.Key] = r.Value; strings.Contains(string(r.Value), `"gang":{`) {
+			records[r.Key] = withoutFields(r.Value, "gang") // an array that was stored without a table
+		}
 	}
 	c := must(New(state.Config{Restored: l.now.Add(time.Second)}, records))
 	c.Handle(l.now, event.Subscribed{})

@@ -26,7 +26,7 @@ import (
 //
 //	job_ends ID      shows the api.ArrayEnds
 //	job_jobs         lists the one-off jobs that are services
-//	job_mixed BOOL   a master of 0.3.0 may lead again
+//	job_untable ID   a new leader finds the gang ID as an array without a table, the form of old records
 //	job_tables       lists the records of the arrays' tables
 func init() {
 	addVerbs(map[string]verb{
@@ -41,11 +41,19 @@ func init() {
 			}
 			w.print("running: [%v], waiting: [%v]", all.Running, all.Waiting)
 		},
-		"job_jobs":  func(w *world, _ []string) { w.print("jobs: %v", sorted.Keys(w.core.store.OneOffs.Services)) },
-		"job_mixed": func(w *world, args []string) { w.core.OneOffs().Mixed = args[0] == "true" },
+		"job_jobs": func(w *world, _ []string) { w.print("jobs: %v", sorted.Keys(w.core.store.OneOffs.Services)) },
+		"job_untable": func(w *world, args []string) {
+			w.pass(0)
+			for key, record := range w.records {
+				if strings.HasSuffix(key, "/"+args[0]) {
+					w.records[key] = withoutFields(record, "gang")
+				}
+			}
+			w.failover(0)
+		},
 		"job_tables": func(w *world, _ []string) {
 			keys := slices.DeleteFunc(sorted.Keys(w.records), func(key string) bool { return !strings.HasPrefix(key, queue.TableKind) })
-			w.print("tables: %v; needs this release: %t", keys, w.core.OneOffs().HasRanges())
+			w.print("tables: %v", keys)
 		},
 	})
 }
@@ -317,7 +325,7 @@ func TestArrayFollowsModel(t *testing.T) {
 		for more := true; more; s.flush() {
 			more = s.OneOffs().ForgetResults()
 		}
-		if len(s.records) > 0 || s.Footprint() != 0 || s.OneOffs().HasRanges() {
+		if len(s.records) > 0 || s.Footprint() != 0 {
 			t.Fatalf("a removed team leaves %d bytes, and %v", s.Footprint(), sorted.Keys(s.records))
 		}
 	})

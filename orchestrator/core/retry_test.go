@@ -174,12 +174,11 @@ func TestPermissionsOfRetry(t *testing.T) {
 	}
 }
 
-// A chain of large arrays does not fit into one entry of the log. The same request finishes it after a failover.
+// A chain of large gangs does not fit into one entry of the log. The same request finishes it after a failover.
 func TestRetryOfLongChain(t *testing.T) {
 	w := newWorld(t, time.Unix(1e9, 0))
-	w.core.OneOffs().Mixed = true // Each element is a job.
-	for i := range 4 {
-		line := fmt.Sprintf("job submit a%d array=1000", i)
+	for i := range 16 {
+		line := fmt.Sprintf("job submit a%d gang=250", i)
 		if i > 0 {
 			line += " after=a" + strconv.Itoa(i-1)
 		}

@@ -219,9 +219,6 @@ func (c *Core) CurrentName(own string) string { return c.store.CurrentName(own) 
 // Aliases returns all names of each volume that has several.
 func (c *Core) Aliases() [][]string { return c.store.Aliases() }
 
-// HasAliases reports whether a mount leads to a volume with another name.
-func (c *Core) HasAliases() bool { return c.store.HasAliases() }
-
 // IsDeleted reports whether a retained copy is that of a deleted volume.
 func (c *Core) IsDeleted(name string) bool {
 	own, err := c.store.OwnName(name)

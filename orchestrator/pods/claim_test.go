@@ -142,7 +142,7 @@ func TestTokenPlantsNoCode(t *testing.T) {
 }
 
 // TestClaimUnderNextLeader checks that a new leader has the same pod, and that the stored pod ends with the mount that
-// a leader of 0.3.0 removes.
+// each reader removes.
 func TestClaimUnderNextLeader(t *testing.T) {
 	s := openShopWithClaims(t)
 	s.must(201, "", "POST pods", podText("p", "a"))

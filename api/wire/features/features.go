@@ -36,24 +36,6 @@ type Format struct{ known []Feature }
 // own. An agent that ignored those records would lose the updates.
 const UpdateRecords = "update-records"
 
-// VolumeAliases is in use while a volume of the tenant has a further name. A master that ignored it would start the services empty.
-const VolumeAliases = "volume-aliases"
-
-// HostNames is in use while the tenant owns the host name of a site. A master that ignored it would publish port 443 for one service.
-const HostNames = "host-names"
-
-// ArrayRanges is in use while the tenant stores an array as ranges. A master that ignored it would never run the waiting elements.
-const ArrayRanges = "array-ranges"
-
-// Directories is in use from a tenant's first job with an uploaded directory on. A master that ignored it would run it without files.
-const Directories = "directories"
-
-// InternalNetworks is in use from a tenant's first internal network on. A master that ignored it would let the tasks reach the outside.
-const InternalNetworks = "internal-networks"
-
-// SealedEnv is in use from a tenant's first job with encrypted variables on. A master that ignored it would run the job with empty values.
-const SealedEnv = "sealed-env"
-
 // The marks of releases. Release05 marks the files that release 0.5.0 has used, so that 0.4.0 refuses them: an agent's files, a replica's
 // log directory, and the registry in a backup. Each daemon marks only its own files. The mark never enters the replicated log of a running
 // cluster or a handshake, so the machines that still run 0.4.0 keep working during a rolling upgrade, and can still lead.
@@ -76,10 +58,9 @@ var (
 	// Registry is the masters' registry, in the replicated log and in backups.
 	Registry = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true},
 		Feature{Name: Release05, Required: true}, Feature{Name: Cluster05, Required: true})
-	// Services is the state of one tenant's services, in the replicated log.
-	Services = newFormat(Feature{Name: VolumeAliases, Required: true}, Feature{Name: HostNames, Required: true},
-		Feature{Name: ArrayRanges, Required: true}, Feature{Name: Directories, Required: true},
-		Feature{Name: InternalNetworks, Required: true}, Feature{Name: SealedEnv, Required: true})
+	// Services is the state of one tenant's services, in the replicated log. Its features are only read, because every peer knows them.
+	Services = newFormat(Feature{Name: "volume-aliases", Required: true}, Feature{Name: "host-names", Required: true},
+		Feature{Name: "array-ranges", Required: true}, Feature{Name: "directories", Required: true})
 	// Log is the directory of a replica of the replicated log.
 	Log = newFormat(Feature{Name: Release03, Required: true}, Feature{Name: Release04, Required: true},
 		Feature{Name: Release05, Required: true})

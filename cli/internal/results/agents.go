@@ -42,9 +42,6 @@ const (
 	healthTimeout = 3 * liveness.Suspect
 )
 
-// ErrOldAgent means that an agent can't tell whether results are complete.
-var ErrOldAgent = errors.New("an agent or a master runs release 0.3.0; results can be collected once an admin has upgraded all machines")
-
 // visit calls do for each attempt, with the agents that may have its sandbox, until one of them has it. It then passes the outcome,
 // which is nil or a *MissingError, to done. Calls of do overlap, and calls of done don't. Any other error of do ends the visit.
 func visit(
@@ -221,8 +218,6 @@ func (s *source) download(ctx context.Context, r client.Request, use func(io.Rea
 	case reason == reasons.AgentLost:
 		s.giveUp(s.silent())
 		return s.silent()
-	case reason == reasons.UnknownPath:
-		return ErrOldAgent
 	case status == http.StatusUnauthorized: // The leader has accepted the login, so this may be only one agent's wrong clock.
 		s.giveUp(&MissingError{Uncopied, fmt.Errorf("on %s: %w", s.view.Host, s.op.Advise(err))})
 		return context.Cause(s.ctx)

@@ -36,12 +36,8 @@ type Queue struct {
 	elementJobs  int // how many of these elements are jobs without followers
 	elementBytes int // the sum of job.countedBytes for those jobs
 
-	// Mixed says that a master of release 0.3.0 may lead again. A new array then gets no queue.Table. Set it before Plan.
-	Mixed bool
 	// UnusedAttempts keeps a retry after a restore from using a task ID again. Set it before Retry. It may be nil.
 	UnusedAttempts UnusedAttempts
-	// AddedDirectory is set once a job with an uploaded directory has been submitted or retried. It is not saved.
-	AddedDirectory bool
 
 	passedBorrowers map[*job]bool // the preemptible jobs that keep their turn; see round.placePassedBorrowers
 	// capacity caches the result of total, for a cluster of capacityOf agents. It is nil after a change of the agents.

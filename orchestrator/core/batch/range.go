@@ -265,6 +265,3 @@ func (o *job) describeRange() string {
 
 // Footprint returns the bytes that are reserved for the ends of the arrays that wait or run.
 func (q *Queue) Footprint() int64 { return int64(q.tabled) * queue.ReservedBytes }
-
-// HasRanges reports whether the records have a queue.Table, which release 0.3.0 can't read.
-func (q *Queue) HasRanges() bool { return q.tabled > 0 || q.Summaries.HasTables() }

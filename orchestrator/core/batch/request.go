@@ -83,7 +83,7 @@ func (q *Queue) Plan(sub *api.OneOffSubmission) (*spec.Service, error) {
 		image.Resolved = admission.TakeDigests(proposal.New(q.store, sub.Job.Project), asService)[0]
 	}
 	jobs := max(sub.Terms.Count(), 1)
-	if q.getsTable(&sub.Terms) {
+	if sub.Terms.Elements() > 0 {
 		jobs = 1
 	}
 	p.CheckLimit("one-off jobs", len(q.store.OneOffs.Services)+jobs, maxOneOffs)
@@ -107,13 +107,10 @@ func (q *Queue) checkPrerequisites(p *proposal.Proposal, after []api.Prerequisit
 	}
 }
 
-// getsTable reports whether a submission is stored as a range.
-func (q *Queue) getsTable(t *api.Terms) bool { return t.Elements() > 0 && !q.Mixed }
-
 // checkArray refuses an array that is too large, or whose elements collide with other jobs or each other.
 func (q *Queue) checkArray(p *proposal.Proposal, sub *api.OneOffSubmission, next *spec.Service) {
 	t := sub.Terms
-	if !q.getsTable(&t) {
+	if t.Gang > 0 {
 		checkArraySize(p, t.Count(), t.After, next)
 	} else if most := max(q.Summaries.MostElements(), api.MaxListed); t.Count() > most {
 		p.Refuse(errs.Exhausted, "", "array: the team's service_memory allows %d elements in one array; "+
@@ -232,7 +229,7 @@ func (q *Queue) Submit(now time.Time, sub *api.OneOffSubmission, next *spec.Serv
 	if sub.Terms.Gang > 0 {
 		a.Gang, r.AnyNetwork = gang.New(sub), false
 	}
-	if q.getsTable(&sub.Terms) {
+	if sub.Terms.Elements() > 0 {
 		a.SetTable(queue.NewTable(&q.store.Journal, sub.ID, a.Shown.Array.All()))
 	}
 	q.addArray(sub.ID, q.editArray(a))
@@ -291,7 +288,6 @@ func (q *Queue) newVolumes(next *spec.Service) []string {
 // add adds a service with the spec next for each job.
 func (q *Queue) add(by state.Author, next *spec.Service, all ...*state.OneOffRecord) {
 	data, patterns := state.Encode(next), next.Placement.Patterns()
-	q.AddedDirectory = q.AddedDirectory || next.Task.Directory != ""
 	for _, r := range all {
 		s := q.store.NewService("", r.Shown.ID)
 		s.Edit().OneOff = r

@@ -19,7 +19,7 @@ type Array struct {
 	Parallel int        `json:"parallel,omitempty"`
 	Killed   bool       `json:"killed,omitempty"` // a user has killed the whole array
 	Gang     *gang.Gang `json:"gang,omitempty"`   // nil unless the elements are the ranks of a gang
-	// Table has the elements that are no jobs. It is nil for a gang, and for an array that release 0.3.0 must be able to read. All
+	// Table has the elements that are no jobs. It is nil for a gang, and for an array that was stored without one. All
 	// their elements are jobs until they end, and Ends says how they have ended. LastEnd is when the latest element did.
 	Table   *Table    `json:"-"`
 	Ends    Ends      `json:"ends,omitempty"`

@@ -100,10 +100,6 @@ func (st *Store) forgetUnusedName(own string) {
 	st.Journal.Put("name/"+own, nil)
 }
 
-// HasAliases reports whether any existing volume has an alias, or any replica of a global service mounts a volume
-// whose number differs from the replica's. If not, each mount leads to the volume that its name suggests.
-func (st *Store) HasAliases() bool { return len(st.aliases)+len(st.renumbered) > 0 }
-
 // Aliases returns one list for each existing volume that has an alias: its own name, followed by its aliases.
 func (st *Store) Aliases() (all [][]string) {
 	for _, name := range sorted.Keys(st.aliases) {

@@ -175,7 +175,6 @@ func (s *Service) loadPart(kind string, data []byte) error {
 	sl.key = s.key("slot", sl.ID)
 	s.Slots = append(s.Slots, sl)
 	s.lastSlot = max(s.lastSlot, sl.ID)
-	sl.indexNumbers()
 	for _, t := range sl.Tasks {
 		v := s.Version(t.VersionNumber)
 		if v == nil {

@@ -70,17 +70,6 @@ func (sl *Slot) SetNumber(source string, number int) {
 	maps.Copy(numbers, sl.Numbers)
 	numbers[source] = number
 	sl.Edit().Numbers = numbers
-	sl.indexNumbers()
-}
-
-// indexNumbers updates the slot's entry in Store.renumbered.
-func (sl *Slot) indexNumbers() {
-	delete(sl.Service.Store.renumbered, sl)
-	for _, number := range sl.Numbers {
-		if number != sl.Number {
-			sl.Service.Store.renumbered[sl] = true
-		}
-	}
 }
 
 // Unnumbered returns the name of a per-replica volume of v for which the slot of a global service has no number

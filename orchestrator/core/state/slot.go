@@ -121,9 +121,8 @@ func (sl *Slot) Edit() *SlotRecord {
 	return &sl.SlotRecord
 }
 
-// deleteRecord deletes the slot's stored record, if there is one, and its entry in Store.renumbered.
+// deleteRecord deletes the slot's stored record, if there is one.
 func (sl *Slot) deleteRecord() {
-	delete(sl.Service.Store.renumbered, sl)
 	if sl.stored {
 		sl.Service.Store.Journal.Put(sl.key, nil)
 	}

@@ -123,8 +123,6 @@ type Store struct {
 	// removed contains the removedKey of each service that a user has removed during the pause after a restore. It
 	// is empty outside the pause.
 	removed map[string]bool
-	// renumbered contains the slots in which an entry of SlotRecord.Numbers differs from SlotRecord.Number.
-	renumbered map[*Slot]bool
 	// downClaims stores the claims of deleted services whose data remains, by project and service. No inner map is
 	// empty.
 	downClaims map[string]map[string]*Claims
@@ -207,7 +205,6 @@ func New(cfg Config, newController func(*Service) Controller) *Store {
 		unusedAliases:   map[string]string{},
 		unusedNames:     map[string]string{},
 		removed:         map[string]bool{},
-		renumbered:      map[*Slot]bool{},
 		downClaims:      map[string]map[string]*Claims{},
 		origins:         map[string][]api.Origin{},
 		migrations:      map[string]map[string]int64{},

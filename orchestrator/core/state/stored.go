@@ -2,12 +2,10 @@ package state
 
 import (
 	"encoding/json"
-	"time"
 )
 
-// The records of tasks and volumes store their named states as the boolean flags that release 0.3.0 reads and
-// writes, in the same order. This file converts between the two forms. Flags that match no state are read as the
-// nearest state, so that the team's records still load.
+// The records of tasks and volumes store their named states as boolean flags. This file converts between the two forms. Flags
+// that match no state are read as the nearest state, so that the team's records still load.
 
 // plainTask and plainVolume lack the JSON methods, which would otherwise call themselves.
 type (
@@ -15,23 +13,19 @@ type (
 	plainVolume VolumeRecord
 )
 
-// storedTask is the JSON form of a TaskRecord. Frozen, ByTag and Stopping hide the fields of plainTask with the
-// same names, only to take their places among the other flags.
+// storedTask is the JSON form of a TaskRecord.
 type storedTask struct {
 	plainTask
 	Unhealthy bool `json:"unhealthy,omitempty"`
-	Frozen    bool `json:"frozen,omitempty"`
 	Passed    bool `json:"passed,omitempty"`
 	Proven    bool `json:"proven,omitempty"`
-	ByTag     bool `json:"by_tag,omitempty"`
-	Stopping  bool `json:"stopping,omitempty"`
 	Spared    bool `json:"spared,omitempty"`
 	Condemned bool `json:"condemned,omitempty"`
 }
 
 func (t *TaskRecord) stored() storedTask {
 	return storedTask{
-		plainTask: plainTask(*t), Frozen: t.Frozen, ByTag: t.ByTag, Stopping: t.Stopping,
+		plainTask: plainTask(*t),
 		Unhealthy: t.IsUnhealthy(), Spared: t.IsSpared(), Condemned: t.Health == Condemned,
 		Passed: t.HasBeenReady(), Proven: t.IsProven(),
 	}
@@ -39,7 +33,6 @@ func (t *TaskRecord) stored() storedTask {
 
 func (s *storedTask) record() TaskRecord {
 	t := TaskRecord(s.plainTask)
-	t.Frozen, t.ByTag, t.Stopping = s.Frozen, s.ByTag, s.Stopping
 	switch {
 	case s.Condemned:
 		t.Health = Condemned
@@ -90,26 +83,11 @@ func (a *Attempt) UnmarshalJSON(data []byte) error {
 
 // MarshalJSON implements json.Marshaler.
 func (r VolumeRecord) MarshalJSON() ([]byte, error) {
-	// The flags for Ownership belong in the middle of the JSON. So the fields up to there are listed again, and hide
-	// those of plainVolume, which supplies the rest.
 	return json.Marshal(&struct {
-		Name    string     `json:"name"`
-		Kind    VolumeKind `json:"kind"`
-		Project string     `json:"project"`
-		Created time.Time  `json:"created,omitzero"`
-		Aliases []string   `json:"aliases,omitempty"`
-		Mounted string     `json:"mounted,omitempty"`
-		Location
-		Exists   bool `json:"exists,omitempty"`
-		Machine  bool `json:"machine,omitempty"`
-		Foreign  bool `json:"foreign,omitempty"`
-		External bool `json:"external,omitempty"`
-		Owned    bool `json:"owned,omitempty"`
 		plainVolume
-	}{
-		r.Name, r.Kind, r.Project, r.Created, r.Aliases, r.Mounted, r.Location, r.Exists, r.Machine,
-		r.Ownership == Foreign, r.External, r.Ownership == Owned, plainVolume(r),
-	})
+		Foreign bool `json:"foreign,omitempty"`
+		Owned   bool `json:"owned,omitempty"`
+	}{plainVolume(r), r.Ownership == Foreign, r.Ownership == Owned})
 }
 
 // UnmarshalJSON implements json.Unmarshaler.

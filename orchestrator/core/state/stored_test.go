@@ -2,12 +2,13 @@ package state
 
 import (
 	"encoding/json"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
 )
 
-// These are the fields of records as release 0.3.0 writes them, in its order, and with all flags set.
+// These are the fields of stored records, with all flags set.
 const (
 	fullTask = `"id":"t","version":2,"agent":"a","host":"h","size":{"cpu":1,"mem":2},"state":1,"message":"\u003cm\u003e",` +
 		`"address":"10.0.0.1","ending":"e","not_listening":"n","port_reason":"r","listening":"80","unopened":"82","misbound":TIME,` +
@@ -55,7 +56,13 @@ func loadAndSave[T any](t *testing.T, stored, want string) (record T) {
 	if err := json.Unmarshal([]byte(stored), &record); err != nil {
 		t.Fatal(err)
 	}
-	if got := string(Encode(record)); got != want {
+	fields := func(text string) (all map[string]any) {
+		if err := json.Unmarshal([]byte(text), &all); err != nil {
+			t.Fatal(err)
+		}
+		return all
+	}
+	if got := string(Encode(record)); !reflect.DeepEqual(fields(got), fields(want)) {
 		t.Fatalf("loaded %s\n saved %s\n  want %s", stored, got, want)
 	}
 	return record

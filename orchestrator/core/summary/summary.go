@@ -93,7 +93,6 @@ type Store struct {
 	maxBytes  int64               // of each list
 	footprint int64               // the sum of theirs
 	serial    uint64              // the highest Serial that it has had
-	tables    int                 // how many of them have a Table
 	gaps      gaps
 	recipes   state.ByInputs[*Summary] // those with a Recipe
 
@@ -148,12 +147,6 @@ func (s *Summary) tableBytes() int64 { return int64(s.Table.Bytes(state.RecordBy
 // SetTable gives the summary with an ID a loaded Table. With nil, it takes the Table away, so that Remove spares it.
 func (st *Store) SetTable(id string, t *queue.Table) {
 	s := st.byID[id]
-	if s.Table != nil {
-		st.tables--
-	}
-	if t != nil {
-		st.tables++
-	}
 	before := s.tableBytes()
 	s.Table = t
 	added := s.tableBytes() - before
@@ -168,9 +161,6 @@ func (st *Store) count(s *Summary, bytes int64) {
 		st.poolOf(&s.Shown).add(s.Shown.User, bytes)
 	}
 }
-
-// HasTables reports whether a summary has a Table.
-func (st *Store) HasTables() bool { return st.tables > 0 }
 
 // MostElements returns the size of the largest array whose Table takes at most half of its list.
 func (st *Store) MostElements() int { return int(st.maxBytes / 2 / queue.ReservedBytes) }
@@ -243,9 +233,6 @@ func (st *Store) insert(s *Summary) {
 	st.count(s, s.bytes)
 	st.footprint += s.footprint
 	st.byID[s.Shown.ID] = s
-	if s.Table != nil {
-		st.tables++
-	}
 	st.serial = max(st.serial, s.Serial)
 	if s.Recipe != nil {
 		st.recipes.Put(s)
@@ -281,7 +268,6 @@ func (st *Store) Remove(id string) {
 	st.footprint -= s.footprint
 	delete(st.byID, id)
 	if s.Table != nil {
-		st.tables--
 		s.Table.Delete()
 	}
 	st.recipes.Delete(s)

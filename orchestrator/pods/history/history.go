@@ -81,7 +81,7 @@ func (r *Revision) Edit() *Revision {
 }
 
 // needsClaims names a placeholder mount, which is part of the stored format: each pod with claims that has no job yet is stored with it
-// as its last mount. A leader of 0.3.0 removes that pod's last mount without looking at it, so Stored must keep adding the placeholder.
+// as its last mount. Each reader removes that pod's last mount without looking at it, so Stored must keep adding the placeholder.
 const needsClaims = "placeholder for claims"
 
 // editMounts replaces the mounts of r's pod with a changed copy, if the log has needsClaims for r.

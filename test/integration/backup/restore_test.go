@@ -48,7 +48,7 @@ func TestAllMastersAreLost(t *testing.T) {
 		c.Mezzo("user", "add", "ann", "--access=operator")
 		c.Mezzo("team", "add", "payments", "ann")
 		c.Client.Sh(fmt.Sprintf("echo -n 4111 | MEZZO_MASTER=%s %s secret put card --team=payments", c.MasterList, native.Binary(t)))
-		c.Mezzo("quota", "set", "eng", "--limit=cpus:3")
+		c.Mezzo("roles", "quota", "set", "eng", "--limit=cpus:3")
 		key, err := age.GenerateX25519Identity()
 		if err != nil {
 			t.Fatal(err)
@@ -115,7 +115,7 @@ command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 		c.expect(c.SpawnMezzo("secret", "ls", "--all"), true, "default +key", "payments +card")
 		c.expect(c.SpawnMezzo("services", "events", "shop"), true,
 			"(?s)shop/db: created in release 1 by "+netns.Principal+".*shop/db: rollout of release 1 begins")
-		c.expect(c.SpawnMezzo("quota", "ls"), true, "eng")
+		c.expect(c.SpawnMezzo("roles", "quota", "ls"), true, "eng")
 		c.expect(c.SpawnMezzo("restart", "shop/worker"), false, "mezzo up")
 
 		c.Logf("a majority of the lost masters returns, while the restored one is down")

@@ -170,8 +170,6 @@ func (u *terminal) change() {
 	u.expect("mezzo restart store", 0, `store +healthy +1/1 +1 `)
 	u.expect("mezzo describe store", 0, `1, restarted \(current\)`, "!(?i)version")
 	u.expect("mezzo rollback store --release 9", 1, "can't be rolled back to release 9")
-	u.expect("mezzo rollback store --to 2", 1, "use --release; to go on, add --yes")
-	u.expect("mezzo rollback store --to 2 --yes", 0, `~ store +adjust`) // The restart has made version 2.
 	u.expect("mezzo logs store", 0, "^start 2\n$")
 	u.expect("DATA=./data/store mezzo up", 1, "store would start EMPTY")
 	u.expect("PORT=5050 mezzo up", 1, "port 5050/tcp is reserved for the masters", "!Plan for")

@@ -4,13 +4,7 @@ import { Store, useStore } from "./store";
 
 export { href };
 
-/** current returns the address. It also takes those of the section "jobs" of release 0.3.0, which is now a part of the queue. */
-function current(): Route {
-  const { path, query } = parse(location.hash);
-  if (path[0] !== "jobs") return { path, query };
-  const rest = path.length > 2 ? path.slice(1) : [];
-  return { path: [rest.length === 2 ? "services" : "queue", ...rest], query };
-}
+const current = (): Route => parse(location.hash);
 
 const route = new Store(current());
 addEventListener("hashchange", () => route.set(current()));

@@ -113,7 +113,7 @@ services:
       update_deadline: 1m
       disk: 1g
       pull_secret: registry
-      revocable: true
+      preemptible: true
       snapshots: {every: 1d, keep: [7d, 4w], max_pause: 2s, failover: true}
       snapshot_hook: {before: prepare, after: [resume, now], timeout: 5m}
   everywhere:

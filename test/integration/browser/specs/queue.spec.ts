@@ -45,13 +45,3 @@ test("an array of 100,000 is one row and a short page", async ({ page }) => {
   await expect(row(page, `${array}.`)).toHaveCount(20);
   await mezzo("bob", "queue", "kill", array);
 });
-
-test("the addresses of the former section Jobs lead to the queue", async ({ page }) => {
-  await logIn(page, "ann");
-  const base = page.url().split("#")[0];
-  await page.goto(`${base}#/jobs/ann/shop/report/versions`);
-  await expect(heading(page)).toHaveText("shop/report");
-  await page.goto(`${base}#/jobs`);
-  await expect(heading(page)).toHaveText("Queue");
-  await expect(row(page, "shop/report")).toContainText("scheduled");
-});
