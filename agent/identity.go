@@ -190,17 +190,6 @@ func (h *home) save(i identity) error {
 	return nil
 }
 
-// checkNotTooOld refuses a work_dir with which no agent of the previous release has registered. That release rewrites identity.json
-// when it registers, to mark the file.
-//
-// Errors: errs.Unsupported.
-func checkNotTooOld(workDir string) error {
-	var file identityFile
-	data, _ := os.ReadFile((&home{dir: workDir}).identityPath())
-	_ = json.Unmarshal(data, &file) // home.load reports a file that can't be read
-	return features.CheckWriter(file.Features.GetRelease(), "work_dir "+workDir, "let this agent register")
-}
-
 // forget deletes the identity file, so that the next process registers as a new agent.
 func (h *home) forget() error {
 	h.mu.Lock()

@@ -58,7 +58,7 @@ func (prev *stoppedAgent) setFeatures(s *features.Set) {
 	prev.rewrite(func(map[string][]byte) []checkpoint.Change { return []checkpoint.Change{{Key: featuresKey, Value: b}} })
 }
 
-// TestUpgradeOfWorkDir checks that an agent refuses a work_dir of release 0.2.0, and that it marks one of 0.3.0.
+// TestUpgradeOfWorkDir checks that an agent accepts the work_dirs of earlier releases, and marks them.
 func TestUpgradeOfWorkDir(t *testing.T) {
 	workDir := t.TempDir()
 	h, err := openHome(workDir)
@@ -70,8 +70,8 @@ func TestUpgradeOfWorkDir(t *testing.T) {
 	if err := os.WriteFile(h.identityPath(), []byte(old), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := CheckWorkDir(workDir); !errors.Is(err, errs.Unsupported) || !strings.Contains(err.Error(), "Use release 0.3.0") {
-		t.Errorf("got %v, want a refusal with the next step", err)
+	if err := CheckWorkDir(workDir); err != nil {
+		t.Error(err)
 	}
 
 	previous := `{"version":1,"agent_id":"a1","features":{"release":"mezzo 0.3.0 (v0.3.0)","required":["release-0.3"]}}`

@@ -82,11 +82,8 @@ func writeIfChanged(path string, data []byte) error {
 // CheckWorkDir returns an error if workDir may be a copy of another agent's. It changes nothing. New
 // calls it too, but a program should call it before it uses the certificate or the containerd in workDir.
 //
-// Errors: errs.Conflict; errs.Corrupt; errs.Unsupported if the work_dir is too old for this release.
+// Errors: errs.Conflict; errs.Corrupt.
 func CheckWorkDir(workDir string) error {
-	if err := checkNotTooOld(workDir); err != nil {
-		return err
-	}
 	for _, dir := range originDirs(workDir) {
 		if err := checkOrigin(workDir, dir); err != nil {
 			return err

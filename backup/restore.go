@@ -13,7 +13,6 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/api/errs"
 	api "mezzo/api/mezzo/backup"
-	"mezzo/api/wire/features"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/dirlock"
 	"mezzo/internal/workformat"
@@ -109,9 +108,6 @@ type prepared struct {
 }
 
 func prepare(c *api.Contents, now time.Time) (p prepared, err error) {
-	if err := features.CheckWriter(c.Manifest.Release, "the backup", "restore it and start that master"); err != nil {
-		return p, err
-	}
 	var sealed []byte
 	if c.SealKey != nil {
 		copy(p.sealKey[:], c.SealKey) // Open refuses a wrong key

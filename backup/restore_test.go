@@ -129,15 +129,15 @@ func TestRefusalsChangeNothing(t *testing.T) {
 	}
 }
 
-// TestReleaseOfBackup checks that a backup of the previous release can be restored, and an older one can't.
+// TestReleaseOfBackup checks that no backup is refused for its age.
 func TestReleaseOfBackup(t *testing.T) {
-	for release, want := range map[string]error{"mezzo 0.3.0 (v0.3.0)": nil, "mezzo 0.2.0 (v0.2.0)": errs.Unsupported} {
+	for _, release := range []string{"mezzo 0.1.0 (v0.1.0)", "mezzo 0.3.0 (v0.3.0)"} {
 		var file bytes.Buffer
 		if err := api.NewWriter(&file, time.Now()).Close(api.Manifest{Taken: time.Now(), Release: release}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := restore(newTarget(t), file.Bytes()); !errors.Is(err, want) {
-			t.Errorf("%s: got %v, want %v", release, err, want)
+		if _, err := restore(newTarget(t), file.Bytes()); err != nil {
+			t.Errorf("%s: %v", release, err)
 		}
 	}
 }

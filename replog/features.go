@@ -33,13 +33,10 @@ func readFeatures(dir string, report *wal.Report) (*features.Set, error) {
 // can tell whether they may open the directory (see package features). From then on, the previous
 // release refuses the directory.
 //
-// Errors: those of readFeatures and of features.CheckWriter.
+// Errors: those of readFeatures.
 func declareFeatures(dir string, d Deps, w *wal.WAL, report *wal.Report) error {
 	stored, err := readFeatures(dir, report)
 	if err != nil {
-		return err
-	}
-	if err := features.CheckWriter(stored.GetRelease(), "the log in "+dir, "start this master"); err != nil {
 		return err
 	}
 	// Keep declaring the features that this release does not know, because their data is still

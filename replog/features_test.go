@@ -56,22 +56,18 @@ func TestFeaturesOfDirectory(t *testing.T) {
 	}
 }
 
-// TestUpgradeOfDirectory checks that a replica replaces the mark of the previous release, and leaves an older directory as it is.
+// TestUpgradeOfDirectory checks that a replica opens the directory of each earlier release, and replaces its mark.
 func TestUpgradeOfDirectory(t *testing.T) {
-	for _, c := range []struct {
-		stored    *features.Set
-		wantErr   error
-		wantMarks string
-	}{
-		{&features.Set{Release: "mezzo 0.2.0 (v0.2.0)"}, errs.Unsupported, ""},
-		{&features.Set{Release: "mezzo 0.3.0 (v0.3.0)", Required: []string{"release-0.3"}}, nil, "release-0.4 release-0.5"},
-		{&features.Set{Release: "mezzo 0.4.0 (v0.4.0)", Required: []string{"release-0.4"}}, nil, "release-0.4 release-0.5"},
+	for _, earlier := range []*features.Set{
+		{Release: "mezzo 0.2.0 (v0.2.0)"},
+		{Release: "mezzo 0.3.0 (v0.3.0)", Required: []string{"release-0.3"}},
+		{Release: "mezzo 0.4.0 (v0.4.0)", Required: []string{"release-0.4"}},
 	} {
 		dir := t.TempDir()
 		if err := Create(dir, 1, [][]byte{[]byte("one")}); err != nil {
 			t.Fatal(err)
 		}
-		writeFeatures(t, dir, c.stored)
+		writeFeatures(t, dir, earlier)
 		log, err := Open(Config{Dir: dir, Addr: "127.0.0.1:1"}, Deps{Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) }})
 		if err == nil {
 			err = log.Close()
@@ -81,8 +77,8 @@ func TestUpgradeOfDirectory(t *testing.T) {
 			t.Fatal(verifyErr)
 		}
 		stored, _ := readFeatures(dir, report)
-		if marks := strings.Join(stored.GetRequired(), " "); !errors.Is(err, c.wantErr) || marks != c.wantMarks {
-			t.Errorf("%v: got %v and the marks %q, want %v and %q", c.stored, err, marks, c.wantErr, c.wantMarks)
+		if marks := strings.Join(stored.GetRequired(), " "); err != nil || !strings.HasSuffix(marks, features.Release05) {
+			t.Errorf("%v: got %v and the marks %q", earlier, err, marks)
 		}
 	}
 }

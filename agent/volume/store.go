@@ -60,6 +60,7 @@ func Open(cfg Config) *Store {
 			cfg.Log.Error("can't complete the restore or the move of a volume", "path", v.Dir, "err", err)
 		}
 	}
+	s.convert()
 	s.rescan()
 	return s
 }

@@ -85,6 +85,7 @@ func New(cluster Cluster, records map[string][]byte, paused bool, lastRestore ti
 		}
 	}
 	for _, cat := range c.catalogs {
+		cat.convert()
 		cat.recallForks()
 	}
 	return c, nil

@@ -1,26 +1,41 @@
 package state
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/sizing"
 )
 
-// This file converts old records while Load reads them, so that no other code meets their form. A record is old if it was written
-// before release 0.3.0. That release converted such records only in its memory, so the log of a cluster that runs it may still have them.
+// This file, and the others whose names begin with "convert", bring the records of all earlier releases into today's form while Load
+// reads them, so that no other code meets an earlier form. A conversion is never removed: the log keeps a record until it changes, and a
+// backup keeps it for ever. test/integration/frozen has the records of each release.
 
-// convertService converts the record of a service or a one-off job. An old job on hold has itself as a further prerequisite, which
-// would make it wait for ever.
+// convertService converts the record of a service or a one-off job. Release 0.1.0 has stored only as texts why a service is frozen, and
+// who has killed a job.
+//
+//mezzo:readstext of release 0.1.0
 func convertService(r *ServiceRecord) {
+	if why, ok := strings.CutPrefix(r.FreezeReason, "set aside: "); ok {
+		r.Quarantine = cmp.Or(r.Quarantine, why)
+	}
 	job := r.OneOff
 	if job == nil {
 		return
 	}
-	job.Entry.After = slices.DeleteFunc(job.Entry.After, func(p api.Prerequisite) bool { return p == api.Prerequisite{ID: r.Name} })
-	if len(job.Entry.After) == 0 {
-		job.Entry.After = nil
+	if job.Killed != "" && job.KilledBy == "" {
+		job.KilledBy = ByScheduler
+		if job.Killed == "it was killed before it started" {
+			job.KilledBy = ByUser
+		}
+	}
+	// Release 0.2.0 gives a job on hold itself as a further prerequisite, which would make it wait for ever.
+	if i := slices.Index(job.Entry.After, api.Prerequisite{ID: r.Name}); i >= 0 {
+		job.Entry.After = append([]api.Prerequisite(nil), slices.Delete(job.Entry.After, i, i+1)...)
+		job.Entry.OnHoldBy = cmp.Or(job.Entry.OnHoldBy, "a user")
 	}
 }
 
@@ -35,14 +50,15 @@ func convertVersion(v *Version) {
 	v.IsPreemptible = new(v.Chosen)
 }
 
-// convertTask converts the record of a task of the version v. An old task that borrows only its CPUs has a Size.Lent of 0.
+// convertTask converts the record of a task of the version v. Before release 0.3.0, a task that borrows only its CPUs has a
+// Size.Lent of 0.
 func convertTask(t *Task, v *Version) {
 	if v.Spec.Task.Size.Revocable && !t.Borrows() && !t.Owner {
 		t.Size.Lent = sizing.BorrowedCPUs
 	}
 }
 
-// repairUnusedNames makes unusedNames consistent with unusedAliases after a load. Old records have only the
+// repairUnusedNames makes unusedNames consistent with unusedAliases after a load. Release 0.2.0 has stored only the
 // aliases, so the current name of a removed volume may have to be guessed. The record of a deleted volume contains
 // its current name. For a volume of which only snapshots remain, an alias is the best guess, because it is more
 // recent than the own name.

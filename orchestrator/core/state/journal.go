@@ -41,7 +41,7 @@ import (
 //	awaiting/agents                 see noteAwaited
 //
 // A record's value is the JSON of its type. A new release may add fields, but must never change the meaning of a
-// field, because it loads the records of the release before it.
+// field, because it loads the records of all earlier releases.
 
 // MaxChangedSlots is about how many slots one Flush may change, so that its records fit into one entry of the
 // replicated log. See Journal.Full.

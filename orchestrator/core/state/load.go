@@ -43,6 +43,7 @@ func (st *Store) Load(records map[string][]byte) error {
 		s.measure()
 	})
 	if err == nil {
+		st.convertVolumes()
 		st.noteEarlierMigrations()
 		st.convertTrials(records)
 	}
@@ -103,9 +104,10 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 	case "volume":
 		r := VolumeRecord{Name: name}
 		err := json.Unmarshal(data, &r)
-		if err == nil && r.Format != volumeFormat {
+		if err == nil && r.Format > volumeFormat {
 			return fmt.Errorf("this release can't read its format %d; start the release that wrote it", r.Format)
 		}
+		convertVolumeKind(&r)
 		st.addVolume(r)
 		return err
 	case "alias":
@@ -185,6 +187,7 @@ func (s *Service) loadPart(kind string, data []byte) error {
 		// record.
 		n.Disk, n.Port = cmp.Or(n.Disk, t.Disk), cmp.Or(n.Port, t.Port)
 		convertTask(t, v)
+		convertTaskVolumes(sl, t, v)
 		t.attach(sl, v, n)
 	}
 	return nil

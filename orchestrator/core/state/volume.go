@@ -121,7 +121,7 @@ type VolumeRecord struct {
 	// Follows is the name of the user who agreed that the volume moves whenever its services' constraints rule out
 	// its agent. It is empty if nobody has agreed.
 	Follows string `json:"follows,omitempty"`
-	// Format is always volumeFormat. The scheduler refuses to load a record without it.
+	// Format is always volumeFormat; see convertVolumes.
 	Format int `json:"format,omitempty"`
 
 	// Former is where a volume of host paths was before a constraint moved it to another agent. It is reset to nil
@@ -171,7 +171,7 @@ type VolumeRecord struct {
 	Replaced []ReplacedMark `json:"replaced,omitempty"`
 }
 
-// volumeFormat marks a volume record that states its kind and its writers. This release and 0.3.0 refuse
+// volumeFormat marks a volume record that states its kind and its writers. Release 0.4.0 refuses
 // a record without the mark.
 const volumeFormat = 1
 
