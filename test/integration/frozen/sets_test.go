@@ -90,7 +90,7 @@ func (l *lab) checkMasters(adm user) {
 	adm.sees("mezzo image ls --team shop", `\bpages\b`)
 	adm.sees("mezzo services --team shop", `\bdb\b`, `\bweb\b.*\b8000\b`, `\bmonitor\b`, `\bmigrate\b`)
 	adm.sees("mezzo describe --team shop shop/report", `30 2 29 2 \*`, `Europe/Berlin`)
-	adm.sees("mezzo volumes --team shop", `^h1 +shop_data\b`, `^h1 +shop_metrics_\d`, `^h2 +shop_metrics_\d`)
+	adm.sees("mezzo volumes --team shop", `^h1\b.* shop_data\b`, `^h1\b.* shop_metrics_\d`, `^h2\b.* shop_metrics_\d`)
 	adm.sees("mezzo volumes snapshots --team shop shop_data", `(?s)\bh2\b.*\bh2\b`)
 	if l.since("0.2.0") {
 		adm.sees("mezzo releases --team shop shop", `^shop +1\b.*\bann\b`, `^shop +2\b.*\bann\b`)
