@@ -3,13 +3,11 @@ package replog
 import (
 	"bytes"
 	"fmt"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
 	"mezzo/api/wire/features"
-	"mezzo/replog/paxos"
 	"mezzo/replog/wal"
 )
 
@@ -52,26 +50,4 @@ func declareFeatures(dir string, d Deps, w *wal.WAL, report *wal.Report) error {
 		return err
 	}
 	return <-written
-}
-
-// ReadUnmarked returns the data of the entries of a stopped replica, also of those that are not known to be chosen. It returns
-// nothing once this release has opened the directory, because the previous release then refuses it. It changes nothing.
-//
-// Errors: those of Verify and readFeatures.
-func ReadUnmarked(dir string) (data [][]byte, err error) {
-	report, err := Verify(dir)
-	if err != nil {
-		return nil, err
-	}
-	stored, err := readFeatures(dir, report)
-	if err != nil || slices.Contains(stored.GetRequired(), features.Release04) {
-		return nil, err
-	}
-	_, entries, err := ReadDir(dir)
-	for _, e := range entries {
-		if e.Kind == paxos.Data {
-			data = append(data, e.Data)
-		}
-	}
-	return data, err
 }

@@ -31,17 +31,3 @@ func (f *Format) CheckPeer(s *Set, peer, advice string) error {
 	}
 	return f.Check(s, peer, advice)
 }
-
-// CheckWriter refuses stored state whose last writer is older than the previous release. what names the state, and step tells the
-// operator what to do with 0.3.0, such as "start this master". The caller must not have changed the state.
-//
-// Use it only for files that the previous release always rewrites. For example, an idle agent never rewrites its checkpoint.
-//
-// Errors: errs.Unsupported.
-func CheckWriter(release, what, step string) error {
-	if !isTooOld(release) || strings.HasPrefix(release, "mezzo 0.3.") {
-		return nil
-	}
-	return fmt.Errorf("%s is from %.*q, which is too old for this release. Nothing was changed. Use release 0.3.0 to %s, "+
-		"and then upgrade again: %w", what, maxNameLen, release, step, errs.Unsupported)
-}
