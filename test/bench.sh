@@ -33,6 +33,7 @@
 #              (ONLY=mezzo,swarm, ROWS=idle,start, REPLICAS=50, ROUNDS=2, IMAGE_MIB=256; NO_LIMITS=1 stays on a machine with
 #              cgroups v1; BASE=/path/to/mezzo adds another binary; `bin/peersbench -h` lists all names); only if it is named
 #   volumes    PostgreSQL with 1 GiB under pgbench: pauses, downtime and bytes sent (ONLY=ext4, SCALE=68); only if it is named
+#   default-snapshots  20 GiB, a million files and 200 volumes beside PostgreSQL (ONLY=20GiB, Million or 200Vol); only if it is named
 #   page       the web page's API with 10,000 simulated agents: first answers, 100 open pages
 #              (AGENTS=1000, ROUNDS=9; STAY=1 keeps an open cluster running for a browser, or for test/integration/browser/measure.mjs)
 set -euo pipefail
@@ -78,9 +79,10 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 	volumes) test/deps.sh native long && MEZZO_TEST_LONG=1 MEZZO_TEST_REQUIRED=1 MEZZO_BIN=$PWD/bin/mezzo go test ./test/integration/volumes -v -count=1 -timeout 0 \
 		-run "TestMeasure/${ONLY:-}" -measure "${SCALE:-68}" | tee bin/volumes.log | sed -n 's/.* FIGURE //p; /^ok\|FAIL/p' &&
 		bench 1x ./agent/volume/snapshot ;;
+	default-snapshots) go test ./agent/volume/operation -run '^$' -bench "Default/${ONLY:-}" -benchtime 1x -timeout 0 | sed -n 's/.*FIGURE //p; /^ok\|FAIL/p' ;;
 	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s -rounds "${ROUNDS:-5}" ${PROFILES:+-profiles "$PROFILES"} $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;
 	*)
-		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, queue, history, sharing, replay, security, agent, network, https, isolation, oversubscription, peers, volumes, page" >&2
+		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, queue, history, sharing, replay, security, agent, network, https, isolation, oversubscription, peers, volumes, default-snapshots, page" >&2
 		exit 1
 		;;
 	esac
