@@ -51,11 +51,7 @@ func (s *service) restart() {
 	policy, attempts, limited := strings.Cut(s.in.Restart, ":")
 	switch policy {
 	case "":
-		// Compose restarts nothing, and Swarm everything. A crashed server must come back, but a
-		// container that prepares a volume and exits must not run again and again.
-		if s.deploy.Mode == "" && s.deploy.Replicas == nil && s.out.Autoscale == nil {
-			r.Condition = spec.OnFailure
-		}
+		r.Condition = s.defaultRestart()
 	case types.RestartPolicyNo, "false":
 		r.Condition = spec.Never
 	case types.RestartPolicyAlways, types.RestartPolicyUnlessStopped:
@@ -94,15 +90,24 @@ func (s *service) restart() {
 	}
 }
 
+// defaultRestart returns the condition of a service without `restart`. Docker Compose restarts nothing, and Swarm everything. A crashed
+// server must come back, but a failed import must not run again and again. Only the file tells them apart.
+func (s *service) defaultRestart() spec.Condition {
+	switch {
+	case s.deploy.Mode != "", s.deploy.Replicas != nil, s.out.Autoscale != nil:
+		return spec.Always
+	case s.task.Serves(), len(s.in.Expose) > 0, s.in.Scale != nil:
+		return spec.OnFailure
+	}
+	return spec.OnInterruption
+}
+
 // jobRetries limits the retries of a job whose restart policy has no limit, so that `mezzo up` ends.
 const jobRetries = 6
 
 func (s *service) updates() {
 	s.update("deploy.update_config", s.deploy.UpdateConfig, &s.out.Update)
 	s.update("deploy.rollback_config", s.deploy.RollbackConfig, &s.out.Rollback)
-	if s.out.Update.OnFailure == spec.Rollback { // The defaults are not set yet, so the file itself says so.
-		s.result.Project.AcceptsMigrations = true
-	}
 }
 
 func (s *service) update(key string, in *types.UpdateConfig, out *spec.Update) {

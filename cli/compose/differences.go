@@ -33,10 +33,12 @@ const (
 var differences = []difference{
 	{
 		id: "failed-tasks", reason: ofCluster,
-		docker:  "without `restart`, a container that fails stays down",
-		mezzo:   "a task that fails is replaced, although the file has no `restart`",
-		advice:  "`restart: \"no\"` runs it once",
-		applies: func(s *service) bool { return s.out.Job == nil && s.in.Restart == "" && s.deploy.RestartPolicy == nil },
+		docker: "without `restart`, a container that fails stays down",
+		mezzo:  "a task that fails is replaced, because the service has replicas, a port or a health check",
+		advice: "`restart: \"no\"` runs it once",
+		applies: func(s *service) bool {
+			return s.out.RestartsAfterFailure() && s.in.Restart == "" && s.deploy.RestartPolicy == nil
+		},
 	},
 	{
 		id: "unhealthy-tasks", reason: ofCluster,
@@ -44,7 +46,9 @@ var differences = []difference{
 		mezzo:  "a task that turns unhealthy loses its traffic and is replaced, unless all replicas fail together or a dependency is down",
 		advice: "this also applies to the image's check; `healthcheck: {disable: true}` switches that off. " +
 			"A [slow first start](services.md#a-slow-first-start) may finish",
-		applies: func(s *service) bool { return !s.out.OneShot() && (s.task.Health == nil || !s.task.Health.Disabled) },
+		applies: func(s *service) bool {
+			return s.out.RestartsAfterFailure() && (s.task.Health == nil || !s.task.Health.Disabled)
+		},
 	},
 	{
 		id: "own-files", reason: ofCluster,

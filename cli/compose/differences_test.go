@@ -17,7 +17,7 @@ func TestDifferences(t *testing.T) {
 services:
   plain: {image: a}
   explicit: {image: a, restart: always, init: false, read_only: true, healthcheck: {disable: true}}
-  files: {image: a, volumes: ["./data:/data"]}
+  files: {image: a, expose: [80], volumes: ["./data:/data"]}
   host: {image: a, network_mode: host}
 `
 	r, err := Load(t.Context(), Options{Dir: t.TempDir(), Files: []string{"-"}, Stdin: strings.NewReader(file)})
@@ -31,7 +31,7 @@ services:
 		}
 	}
 	for id, want := range map[string]string{
-		"failed-tasks": "files host plain", "unhealthy-tasks": "files host plain", "own-files": "files host plain", "init": "files host plain",
+		"failed-tasks": "files", "unhealthy-tasks": "files", "own-files": "files host plain", "init": "files host plain",
 		"rolling-updates": "explicit files host plain", "uploaded-paths": "files", "permissions": "host",
 	} {
 		if !slices.Equal(got[id], strings.Fields(want)) {

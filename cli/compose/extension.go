@@ -88,6 +88,21 @@ func (s *service) extension() {
 	}
 }
 
+// projectExtension translates the top-level extensionKey.
+func (t *translator) projectExtension() {
+	const key = "rollback_after_migration"
+	if _, isMapping := t.project.Extensions[extensionKey].(map[string]any); !isMapping && t.project.Extensions[extensionKey] != nil {
+		t.refuse(extensionKey, "must be a mapping, such as {%s: true}", key)
+	}
+	switch extensionValue(t.project.Extensions, key) {
+	case true, "true": // A variable gives a string.
+		t.result.Project.AcceptsMigrations = true
+	case nil, false, "false":
+	default:
+		t.refuse(extensionKey+"."+key, "must be %s", wantBoolean)
+	}
+}
+
 // wantedType says what a value must be that is read into a variable of type t.
 func wantedType(t reflect.Type) string {
 	switch zero := reflect.Zero(t); {

@@ -44,7 +44,7 @@ var serviceRules = []rule{
 		"orders starts, updates, stops and the return after a reboot. A service whose completion another waits for is a job"},
 	{"restart deploy.restart_policy deploy.restart_policy.condition deploy.restart_policy.delay " +
 		"deploy.restart_policy.max_attempts deploy.restart_policy.window", Honoured,
-		"the default is `on-failure`, or `always` with `deploy.mode` or `deploy.replicas`"},
+		"without them, [the other keys decide](restarts.md) whether the service is restarted"},
 	{"post_start pre_start", Refused, "there are no hooks; put the command into the entrypoint, or into a job that this service depends on"},
 	{"pre_stop", Refused, "there are no hooks; let the program handle stop_signal. The task leaves routing before it gets the signal"},
 
@@ -82,7 +82,8 @@ var serviceRules = []rule{
 	{"ports ports.target ports.published ports.protocol ports.host_ip ports.mode", Honoured,
 		"every agent forwards the port. With `mode: host`, or a `host_ip` other than 0.0.0.0 and `::`, only the agents that run a task do"},
 	{"ports.name ports.app_protocol", Adapted, "no effect: it only documents the port"},
-	{"expose", Honoured, "changes nothing: services of one network reach all ports of each other"},
+	{"expose", Honoured,
+		"only counts as a port for [the default of `restart`](restarts.md): services of one network reach all ports of each other"},
 	{"networks networks.* networks.*.aliases network_mode", Honoured, "`network_mode` can be `host`, `none` or `bridge`"},
 	{"networks.*.ipv4_address", Honoured, "no effect; refused if the file relies on the address elsewhere"},
 	{"networks.*.ipv6_address networks.*.link_local_ips networks.*.mac_address networks.*.interface_name networks.*.priority " +
@@ -182,6 +183,8 @@ func children(parent string, names ...string) string {
 var fileRules = []rule{
 	{"name include services jobs", Honoured, "`--project` takes precedence over `name`"},
 	{"version", Honoured, "changes nothing, as in Docker Compose"},
+	{"x-mezzo x-mezzo.rollback_after_migration", Honoured,
+		"`true` lets mezzo [roll a failed release back after a migration](../guides/releases.md#roll-back-after-a-migration)"},
 	{"models", Refused, "it needs a plugin of Docker Compose; run the model's server as an ordinary service"},
 
 	{"networks networks.* networks.*.name networks.*.external networks.*.driver", Honoured,

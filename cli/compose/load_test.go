@@ -194,16 +194,51 @@ func TestPlace(t *testing.T) {
 	}
 }
 
-// TestAcceptsMigrations checks that only a stated `failure_action: rollback` is consent, and that it survives `mezzo up SERVICE`.
+// TestAcceptsMigrations checks that only the key of its own is consent, and that it survives `mezzo up SERVICE`.
 func TestAcceptsMigrations(t *testing.T) {
-	for config, want := range map[string]bool{"parallelism: 2": false, "failure_action: pause": false, "failure_action: rollback": true} {
-		file := "services: {worker: {image: w}, web: {image: w, deploy: {update_config: {" + config + "}}}}"
+	for extension, want := range map[string]bool{"": false, "rollback_after_migration: false": false, "rollback_after_migration: true": true} {
+		file := "{x-mezzo: {" + extension + "}, " +
+			"services: {worker: {image: w}, web: {image: w, deploy: {update_config: {failure_action: rollback}}}}}"
 		r, err := Load(t.Context(), Options{Dir: t.TempDir(), Name: "shop", Files: []string{"-"}, Stdin: strings.NewReader(file)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := r.Select([]string{"worker"}, true); err != nil || r.Project.AcceptsMigrations != want {
-			t.Errorf("with %s: got %t, %v", config, r.Project.AcceptsMigrations, err)
+			t.Errorf("with %q: got %t, %v", extension, r.Project.AcceptsMigrations, err)
+		}
+	}
+}
+
+// TestKinds checks the table in docs/reference/restarts.md.
+func TestKinds(t *testing.T) {
+	for keys, want := range map[string]string{
+		"":                                      "on-interruption command",
+		"healthcheck: {disable: true}":          "on-interruption command",
+		"x-mezzo: {ready_ports: []}":            "on-interruption command",
+		"deploy: {update_config: {delay: 1s}}":  "on-interruption command",
+		"restart: on-failure":                   "on-failure command",
+		"expose: [80]":                          "on-failure command",
+		"scale: 2":                              "on-failure command",
+		"ports: ['80']":                         "on-failure server",
+		"x-mezzo: {https: 'shop.example:80'}":   "on-failure server",
+		"x-mezzo: {ready_ports: [80]}":          "on-failure server",
+		"healthcheck: {test: 'true'}":           "on-failure server",
+		"deploy: {replicas: 1}":                 "any server",
+		"deploy: {mode: global}":                "any server",
+		"deploy: {restart_policy: {delay: 1s}}": "any server",
+		"restart: unless-stopped":               "any server",
+		"restart: 'no'":                         "none migration",
+		"restart: 'no', ports: ['80']":          "none command",
+		"deploy: {mode: replicated-job}":        "on-failure migration",
+		"x-mezzo: {schedule: '@daily'}":         "on-failure cron job",
+	} {
+		file := "services: {app: {image: a, " + keys + "}}"
+		r, err := Load(t.Context(), Options{Dir: t.TempDir(), Name: "shop", Files: []string{"-"}, Stdin: strings.NewReader(file)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s := &r.Project.Services[0]; string(s.Restart.Condition)+" "+string(s.Kind()) != want {
+			t.Errorf("with %q: got %s %s, want %s", keys, s.Restart.Condition, s.Kind(), want)
 		}
 	}
 }

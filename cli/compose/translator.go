@@ -68,6 +68,7 @@ func (t *translator) translate() {
 	}
 	p := &t.result.Project
 	p.Name = t.project.Name
+	t.projectExtension()
 	for _, name := range names {
 		s := t.active[name]
 		s.image()

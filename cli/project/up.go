@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/errs"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/compose"
@@ -287,7 +288,7 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 		s.IfRevision, s.StopFirst, s.Data = nil, nil, u.consent.choice()
 		plan, err := u.op.Services().Plan(ctx, s)
 		if err != nil {
-			return nil, explainRefusal(err)
+			return nil, u.explainPlanError(ctx, err)
 		}
 		annotatePlan(plan, u.file)
 		questions := u.questions(ctx, plan, s.Source)
@@ -326,6 +327,18 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 		annotatePlan(done, u.file)
 		return done, nil
 	}
+}
+
+// explainPlanError is explainRefusal. If the leader is too old for a plain command of the file, it says that instead.
+func (u *upper) explainPlanError(ctx context.Context, err error) error {
+	all := u.file.Project.Services
+	if i := slices.IndexFunc(all, func(s spec.Service) bool { return s.IsPlain() }); i >= 0 && errors.Is(err, errs.Invalid) {
+		old := u.op.Client.RequireCurrent(ctx, "it can't run "+all[i].Name+" without `restart`, such as `restart: on-failure`")
+		if errors.Is(old, errs.Unsupported) {
+			return old
+		}
+	}
+	return explainRefusal(err)
 }
 
 // checkImported fails if the file mounts a directory that can't be uploaded, and its volume does not exist yet.

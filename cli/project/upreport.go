@@ -59,6 +59,9 @@ func printPlan(w io.Writer, plan *services.Plan) {
 		if c.Release != 0 && (c.Action == services.Update || c.Action == services.Resize) {
 			action += fmt.Sprintf(" to release %d", c.Release)
 		}
+		if c.Kind != "" && (c.Action == services.Create || c.Kind.MayMigrate()) {
+			action += " (" + output.OneLine(string(c.Kind)) + ")"
+		}
 		rows = append(rows, [2]string{signs[c.Action] + " " + output.OneLine(c.Service), action})
 		var secrets []string // the server knows only that at least one of them differs
 		for _, d := range c.Differences {

@@ -261,7 +261,7 @@ func (w *world) play(line []string) {
 		w.listAgents()
 	case "up", "notes":
 		sub := api.Submission{Prune: slices.Contains(args[:min(2, len(args))], "prune"), Project: spec.Project{Name: options["project"]}}
-		sub.Project.AcceptsMigrations = options["failure"] == "rollback" // as in a Compose file
+		sub.Project.AcceptsMigrations = options["failure"] == "rollback" // stands for x-mezzo.rollback_after_migration
 		sub.Keep, sub.Data = strings.Fields(options["keep"]), parseChoice(options["data"])
 		if slices.Contains(args, "nodeps") { // the first service
 			args = slices.DeleteFunc(args, func(a string) bool { return a == "nodeps" || strings.HasPrefix(a, "data=") })

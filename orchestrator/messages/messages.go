@@ -107,7 +107,7 @@ func Tasks(a effect.Accept, secret func(spec.Secret) *v1.Secret) (tasks []*v1.Ta
 		}
 		switch h := l.Spec.Task.Health; {
 		case l.OneOff || h != nil && h.Disabled:
-		case l.Spec.OneShot(): // No other task would take its place.
+		case !l.Spec.RestartsAfterFailure(): // No other task would take its place.
 			launch.Labels[labels.KeepUnhealthy] = "true"
 		default:
 			launch.Labels[labels.StartPatience] = l.Patience.String()

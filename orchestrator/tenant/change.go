@@ -115,6 +115,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 	t.reviewRewrites(c, s.Project.Name, rewrites, &found)
 	t.review(ctx, c, s.Project.Name, changed, values, &found)
 	t.reviewPorts(ctx, c, s.Project.Name, changed, &found)
+	found.add("", t.requirePlainCommands(ctx, changed))
 	var names []string
 	if len(invalid) == 0 {
 		names = t.reviewNames(ctx, c, all, &found)

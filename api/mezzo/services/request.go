@@ -142,6 +142,7 @@ const (
 type Change struct {
 	Service     string       `json:"service"`
 	Action      Action       `json:"action"`
+	Kind        spec.Kind    `json:"kind,omitempty"`    // what the service is after the change; only set in the plan for a file
 	Version     uint64       `json:"version,omitempty"` // the service's version after the change
 	Release     uint64       `json:"release,omitempty"` // the release that it deploys or returns to; 0 if none, as for a restart
 	Differences []Difference `json:"differences,omitempty"`

@@ -192,7 +192,10 @@ func returnService(p *proposal.Proposal, way *release.Return, k *release.Kept) {
 	case remembered && v.Family == s.Current.Family && v.Spec.Job == nil && allAdopt(s, v.Spec):
 		change.Action, change.Notes = changeInPlace(s.Current.Spec, v.Spec)
 	}
-	mayRepeat := !remembered && k.Spec.OneShot() && k.Spec.Job == nil
+	mayRepeat := !remembered && k.Spec.Kind().MayMigrate() && k.Spec.Job == nil
+	if mayRepeat && way.Why != "" && k.Spec.Kind() == spec.Command { // If it is a worker, it must not stay stopped unnoticed.
+		p.Refuse(errs.Conflict, "", "%s would run again, and %s", name, release.MayBeMigration)
+	}
 	switch {
 	case mayRepeat:
 		change.Action, change.Notes = api.StopTasks, []string{"comes back stopped, so that its command does not run again"}

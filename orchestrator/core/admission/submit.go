@@ -149,6 +149,7 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 		next := nextVersion{&specs[i], data[i], preemptible[i]}
 		proposeService(p, next, replaced[specs[i].Name], restarted[specs[i].Name], again[specs[i].Name])
 	}
+	describeKinds(p, &sub.Project)
 	skipMigrations(p, difference.Skip)
 	difference.Finish()
 	pl.describeOutages(p, specs, sub.StopFirst, false /* isRollback */)

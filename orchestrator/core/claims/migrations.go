@@ -28,7 +28,7 @@ func (c *Change) askAboutMigrations() {
 	c.Rerun, c.Skip = map[string]bool{}, map[string]bool{}
 	names := sorted.Keys(restored)
 	for _, next := range c.Next {
-		if !state.MayBeMigration(next) {
+		if !next.Kind().MayMigrate() {
 			continue
 		}
 		for _, name := range names {

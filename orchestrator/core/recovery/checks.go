@@ -51,6 +51,9 @@ func (v *Survey) judge(t *state.Task) {
 	if !t.Runs() || v.Service.WhyCannotLaunch() != "" || t.ShimIsSilent() { // No other task could start.
 		return
 	}
+	if !t.Spec().RestartsAfterFailure() { // It was launched under another restart policy, and no task would take its place now.
+		return
+	}
 	if t.Health == state.Condemned { // The first kill was lost, or is under way.
 		t.SendKill()
 		return

@@ -64,12 +64,9 @@ type risk string
 
 // The values of risk.
 const (
-	migration risk = "migration" // a command that runs once
-	// maybeMigration is a new service that may be a worker or a command. It becomes a migration if it exits with 0, and is no risk
-	// any more once it listens on a port.
-	maybeMigration risk = "maybe_migration"
-	newImage       risk = "new_image" // another program on existing data
-	newPath        risk = "new_path"  // a host path or a share in place of other data
+	migration risk = "migration" // a command that is or may be one; see spec.Kind
+	newImage  risk = "new_image" // another program on existing data
+	newPath   risk = "new_path"  // a host path or a share in place of other data
 )
 
 // change is what a release has done to one service. The service is a member unless the release has removed it.

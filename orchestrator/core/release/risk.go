@@ -21,22 +21,10 @@ func riskOf(s *state.Service, before *Kept, writers map[string]bool) (first, onD
 		return "", ""
 	}
 	onData = riskToData(s, before, writers)
-	mayComplete := restart.PolicyOf(next.Spec) == restart.OnFailure
-	switch {
-	case next.Spec.OneShot() && next.Schedule == nil, mayComplete && before.hasCompleted():
+	if next.Spec.Kind().MayMigrate() {
 		return migration, onData
-	case mayComplete && before == nil && !looksLikeServer(s):
-		return maybeMigration, onData
 	}
 	return onData, onData
-}
-
-// looksLikeServer reports whether the spec of a new service shows that it is no migration: it has a port, a health check, or only
-// new volumes of its own.
-func looksLikeServer(s *state.Service) bool {
-	v := s.Current
-	hasPorts := len(v.Spec.Task.Ports)+len(v.Spec.Task.ReadyPorts) > 0
-	return hasPorts || v.Checked() || len(v.Writes) > 0 && startsEmpty(s)
 }
 
 // riskToData returns change.OnData. Its arguments are those of riskOf.
@@ -55,9 +43,6 @@ func riskToData(s *state.Service, before *Kept, writers map[string]bool) risk {
 	}
 	return ""
 }
-
-// hasCompleted reports whether a task of the version has succeeded for good. k may be nil.
-func (k *Kept) hasCompleted() bool { return k != nil && k.Version != nil && k.Version.HasCompleted() }
 
 // startsEmpty reports whether a service gets no data that another one may have written.
 func startsEmpty(s *state.Service) bool {
@@ -110,34 +95,14 @@ func (k *Keeper) TaskLaunched(t *state.Task) {
 }
 
 // TaskEnded takes the risk back if the only task that had it has certainly not started, as when its image is missing.
-// A task that succeeds for good shows that its change was a migration.
 func (k *Keeper) TaskEnded(t *state.Task, cause restart.Cause) {
 	h := k.projects[t.Service().Project]
-	if h != nil && cause == restart.Succeeded && !t.Stopping && restart.PolicyOf(t.Spec()) == restart.OnFailure {
-		h.noteMigration(t)
-	}
 	if h == nil || !cause.NoContainer() {
 		return
 	}
 	if c, r := h.riskTakenBy(t.Service(), t.Version); c != nil && c.Task == t.ID && t.Running.IsZero() {
 		c.Started, c.Task = false, ""
 		h.save(r)
-	}
-}
-
-// noteMigration marks the change that has brought the version of a task as a migration that has started.
-func (h *history) noteMigration(t *state.Task) {
-	name := t.Service().Name
-	for _, r := range h.line() {
-		c := r.change(name)
-		if c == nil || !h.versionIn(r, name).matches(t.Version) || h.version(name, c.Before).matches(t.Version) {
-			continue
-		}
-		if c.Risk != migration || !c.Started {
-			c.Risk, c.Started, c.Task = migration, true, ""
-			h.save(r)
-		}
-		return
 	}
 }
 
@@ -172,7 +137,13 @@ func (k *Keeper) RollbackFlags(s *state.Service, to *state.Version) []string {
 // whyUnsafe returns what a rollback would not undo, or "". It looks at the releases since the one in which the service had that version.
 func (k *Keeper) whyUnsafe(s *state.Service, to *state.Version) string {
 	h := k.projects[s.Project]
-	if h == nil || Keep(to).matches(s.Current) {
+	if h == nil {
+		return ""
+	}
+	if Keep(to).matches(s.Current) { // It is a restart, which no release has as a change.
+		if s.Current.Spec.IsPlain() && slices.Contains(s.VersionsRun(), s.CurrentNumber) {
+			return migration.explain(s.Name, Keep(to))
+		}
 		return ""
 	}
 	if why := h.whyPulled(s, Keep(to)); why != "" {
@@ -190,8 +161,8 @@ func (k *Keeper) whyUnsafe(s *state.Service, to *state.Version) string {
 			break
 		}
 		c := r.change(s.Name)
-		if c != nil && whyBlocks(r, c) != "" {
-			return whyBlocks(r, c)
+		if c != nil && h.whyBlocks(r, c) != "" {
+			return h.whyBlocks(r, c)
 		}
 		if why := h.whyIrreversible(r); why != "" && !unmoved {
 			return why
@@ -212,7 +183,7 @@ func (h *history) whyPulled(s *state.Service, to *Kept) string {
 		return ""
 	}
 	if found, _ := riskOf(s, to, nil); found != "" {
-		return found.describe(s.Name)
+		return found.explain(s.Name, Keep(s.Current))
 	}
 	return ""
 }
@@ -220,7 +191,7 @@ func (h *history) whyPulled(s *state.Service, to *Kept) string {
 // whyIrreversible returns what a return to the release's base would not undo, or "".
 func (h *history) whyIrreversible(r *record) string {
 	for i := range r.Changes {
-		if why := whyBlocks(r, &r.Changes[i]); why != "" {
+		if why := h.whyBlocks(r, &r.Changes[i]); why != "" {
 			return why
 		}
 	}
@@ -231,19 +202,29 @@ func (h *history) whyIrreversible(r *record) string {
 }
 
 // whyBlocks returns why one change of a release forbids an automatic rollback, or "".
-func whyBlocks(r *record, c *change) string {
-	switch {
+func (h *history) whyBlocks(r *record, c *change) string {
+	switch before := h.version(c.Service, c.Before); {
 	case !c.Started:
 		return ""
-	case c.Risk != migration || !r.AcceptsMigrations:
-		return c.Risk.describe(c.Service)
+	case c.Risk != migration || !c.Completed:
+		return c.Risk.explain(c.Service, h.versionIn(r, c.Service))
+	case !r.AcceptsMigrations:
+		return migration.describe(c.Service) + " (" + consentLine + " allows a rollback after it has completed)"
 	case c.OnData != "":
 		return c.OnData.describe(c.Service)
-	case !c.Completed:
-		return fmt.Sprintf("%s has started but not completed, and may have migrated a part of the data", c.Service)
+	case before.isUnfinishedCommand():
+		return "the earlier version of " + c.Service + " would run again, and " + MayBeMigration
 	}
 	return ""
 }
+
+// isUnfinishedCommand reports whether a rollback would start a spec.Command, because it has not completed. k may be nil.
+func (k *Kept) isUnfinishedCommand() bool {
+	return k != nil && k.Version != nil && k.Spec.Kind() == spec.Command && !k.Version.HasCompleted()
+}
+
+// consentLine is the line of a Compose file that sets spec.Project.AcceptsMigrations.
+const consentLine = "`x-mezzo: {rollback_after_migration: true}`"
 
 // withdrawConsent adds steps to the submission of a file that does not accept migrations. They clear the consent of all kept
 // releases, because a rollback can make any of them the current one again, and it may then still fail.
@@ -259,11 +240,11 @@ func (h *history) withdrawConsent(p *proposal.Proposal) {
 }
 
 // mayStopBlocking reports whether a change of some releases forbids an automatic rollback, but may soon allow it: a migration that
-// users have accepted is still running, or a new service that may be a migration is about to open its port.
+// users have accepted is still running.
 func (h *history) mayStopBlocking(releases []*record, failed *state.Service) bool {
 	for _, r := range releases {
 		for _, c := range r.Changes {
-			isOpen := c.Risk == maybeMigration || c.Risk == migration && r.AcceptsMigrations
+			isOpen := c.Risk == migration && r.AcceptsMigrations
 			if !isOpen || c.Completed || c.OnData != "" {
 				continue
 			}
@@ -275,12 +256,22 @@ func (h *history) mayStopBlocking(releases []*record, failed *state.Service) boo
 	return false
 }
 
+// explain is describe for the reason of a pause. If the version's spec leaves open whether it is a migration, the text names the line
+// that settles that. v may be nil.
+func (k risk) explain(service string, v *Kept) string {
+	if k == migration && v != nil && v.Spec.Kind() == spec.Command {
+		return service + " has started, and " + MayBeMigration
+	}
+	return k.describe(service)
+}
+
+// MayBeMigration ends the reason for a pause that a spec.Command has caused.
+const MayBeMigration = "may be a migration (if it is a server or a worker, give it `restart: always`)"
+
 func (k risk) describe(service string) string {
 	switch k {
 	case migration:
 		return fmt.Sprintf("%s has started, and may have migrated data", service)
-	case maybeMigration:
-		return fmt.Sprintf("the new service %s may be a migration, because it has no port, no health check and no `restart: always`", service)
 	case newPath:
 		return fmt.Sprintf("%s has started on another host path or share, and its earlier version would not get that data", service)
 	default:
@@ -288,26 +279,13 @@ func (k risk) describe(service string) string {
 	}
 }
 
-// noteProgress records that the migration of a service has completed, or that the service has turned out to be a server.
+// noteProgress records that the migration of a service has completed.
 func (h *history) noteProgress(s *state.Service) {
-	isOpen := func(r *record) bool {
-		c := r.change(s.Name)
-		if c == nil {
-			return false
-		}
-		isMigrating := c.Risk == migration && c.Started && !c.Completed
-		return isMigrating || c.Risk == maybeMigration
-	}
-	if !s.Exists() || !slices.ContainsFunc(h.releases, isOpen) {
+	isMigrating := func(c *change) bool { return c != nil && c.Risk == migration && c.Started && !c.Completed }
+	if !s.Exists() || !slices.ContainsFunc(h.releases, func(r *record) bool { return isMigrating(r.change(s.Name)) }) {
 		return
 	}
-	c, r := h.riskTakenBy(s, s.Current)
-	switch {
-	case c == nil || !c.Started:
-	case c.Risk == maybeMigration && s.Current.Served != "":
-		c.Risk, c.Started, c.Task = c.OnData, c.OnData != "", ""
-		h.save(r)
-	case c.Risk == migration && !c.Completed && hasCompleted(s):
+	if c, r := h.riskTakenBy(s, s.Current); isMigrating(c) && hasCompleted(s) {
 		c.Completed = true
 		h.save(r)
 	}
@@ -327,6 +305,7 @@ func hasCompleted(s *state.Service) bool {
 
 // catchUp records the risks that the loaded releases may lack: a backup lacks all that has happened since it was taken.
 func (h *history) catchUp() {
+	h.convertKinds()
 	if r := h.current(); h.store.Paused() && r.Created.Before(h.store.Config.Restored) && !r.Unsure {
 		r.Unsure = true
 		h.save(r)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/state"
@@ -19,6 +20,9 @@ func applyRestartPolicy(t *state.Task, end restart.End) {
 	if end.Cause == restart.Succeeded && t.Lifetime() >= restart.CleanRun && t.Unopened == "" { // A server that never listened is no worker.
 		end.Cause = restart.Worked
 		failures = 0
+	}
+	if end.Cause == restart.Failed && t.State == v1.TaskState_TASK_FINISHED && t.Version.SitePorts() == "" { // A command must not repeat.
+		terms.RetryLeft = false
 	}
 	d := restart.PolicyOf(own).Decide(end, terms)
 	if d.Final {

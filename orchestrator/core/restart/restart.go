@@ -44,6 +44,7 @@ type Policy int
 const (
 	Always    Policy = iota // a service
 	OnFailure               // a service with `restart: on-failure`
+	Plain                   // a plain command; see spec.Service.IsPlain
 	Never                   // a service with `restart: "no"`
 	Job                     // a job of a project
 	OneOff                  // a one-off job, or an element of an array
@@ -60,6 +61,8 @@ func PolicyOf(s *spec.Service) Policy {
 		return Never
 	case s.Restart.Condition == spec.OnFailure:
 		return OnFailure
+	case s.IsPlain():
+		return Plain
 	}
 	return Always
 }
@@ -80,30 +83,31 @@ const (
 // These cells depend on a further fact. Decide turns them into one of the actions above.
 const (
 	retryLarger         = Relaunch + 1 + iota // Retry, even beyond the limit if the next task gets more memory
+	retryIfLarger                             // Retry if the next task gets more memory, and otherwise GiveUp
 	requeueIfAgreed                           // Requeue if the workload has agreed to evictions, and otherwise Retry
 	requeueIfRepeatable                       // likewise, but it also suffices that the workload allows retries
 	requeueIfLarger                           // like requeueIfRepeatable, but only if the next task gets more memory
 )
 
-// table has the action for each cause. Its columns are Always, OnFailure, Never, Job, OneOff and Gang.
+// table has the action for each cause. Its columns are Always, OnFailure, Plain, Never, Job, OneOff and Gang.
 var table = [...][policies]Action{
-	Succeeded:    {Retry, Complete, Complete, Complete, Complete, Complete},
-	Worked:       {Requeue, Complete, Complete, Complete, Complete, Complete},
-	Failed:       {Retry, Retry, GiveUp, Retry, Retry, Retry},
-	OutOfMemory:  {retryLarger, retryLarger, GiveUp, requeueIfLarger, requeueIfLarger, Retry},
-	Killed:       {Retry, Retry, GiveUp, Retry, GiveUp, GiveUp},
-	Refused:      {Retry, Retry, Retry, Retry, GiveUp, GiveUp},
-	LaunchFailed: {Retry, Retry, Retry, Retry, Retry, Retry},
-	AgentFailed:  {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
-	Dropped:      {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
-	Drained:      {Replace, Replace, GiveUp, requeueIfRepeatable, requeueIfRepeatable, Requeue},
-	DrainedEarly: {Relaunch, Relaunch, Relaunch, Relaunch, requeueIfRepeatable, Requeue},
-	Evicted:      {Replace, Replace, GiveUp, requeueIfAgreed, requeueIfAgreed, Requeue},
-	EvictedEarly: {Relaunch, Relaunch, Relaunch, Relaunch, requeueIfAgreed, Requeue},
-	Gone:         {Replace, Replace, GiveUp, Retry, Retry, Retry},
-	GoneEarly:    {Relaunch, Relaunch, Relaunch, Relaunch, Retry, Retry},
-	Vanished:     {Replace, Replace, GiveUp, Retry, Retry, Retry},
-	Unknown:      {Replace, Replace, GiveUp, GiveUp, GiveUp, GiveUp},
+	Succeeded:    {Retry, Complete, Complete, Complete, Complete, Complete, Complete},
+	Worked:       {Requeue, Complete, Complete, Complete, Complete, Complete, Complete},
+	Failed:       {Retry, Retry, GiveUp, GiveUp, Retry, Retry, Retry},
+	OutOfMemory:  {retryLarger, retryLarger, retryIfLarger, GiveUp, requeueIfLarger, requeueIfLarger, Retry},
+	Killed:       {Retry, Retry, GiveUp, GiveUp, Retry, GiveUp, GiveUp},
+	Refused:      {Retry, Retry, Retry, Retry, Retry, GiveUp, GiveUp},
+	LaunchFailed: {Retry, Retry, Retry, Retry, Retry, Retry, Retry},
+	AgentFailed:  {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
+	Dropped:      {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
+	Drained:      {Replace, Replace, Replace, GiveUp, requeueIfRepeatable, requeueIfRepeatable, Requeue},
+	DrainedEarly: {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, requeueIfRepeatable, Requeue},
+	Evicted:      {Replace, Replace, Replace, GiveUp, requeueIfAgreed, requeueIfAgreed, Requeue},
+	EvictedEarly: {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, requeueIfAgreed, Requeue},
+	Gone:         {Replace, Replace, Replace, GiveUp, Retry, Retry, Retry},
+	GoneEarly:    {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Retry, Retry},
+	Vanished:     {Replace, Replace, Replace, GiveUp, Retry, Retry, Retry},
+	Unknown:      {Replace, Replace, Replace, GiveUp, GiveUp, GiveUp, GiveUp},
 }
 
 // End describes the end of a task.
@@ -135,8 +139,10 @@ func (p Policy) Decide(end End, terms Terms) Decision {
 	switch {
 	case cell == Replace && !end.Ran:
 		d.Action = Relaunch
-	case cell == retryLarger && end.Grows:
+	case (cell == retryLarger || cell == retryIfLarger) && end.Grows:
 		d.Action = Retry
+	case cell == retryIfLarger:
+		d.Action, d.Final = GiveUp, true
 	case cell == requeueIfAgreed && terms.Evictable, cell == requeueIfRepeatable && (terms.Repeatable || terms.Evictable):
 		d.Action = Requeue
 	case cell == requeueIfLarger && end.Grows && (terms.Repeatable || terms.Evictable):

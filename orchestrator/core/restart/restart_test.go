@@ -14,7 +14,8 @@ var update = flag.Bool("update", false, "write the table in docs/reference/resta
 func TestDocs(t *testing.T) {
 	const page = "../../../docs/reference/restarts.md"
 	columns := [policies]string{
-		Always: "`always`", OnFailure: "`on-failure`", Never: "`\"no\"`", Job: "job of a project", OneOff: "`mezzo run`", Gang: "gang",
+		Always: "`always`", OnFailure: "`on-failure`", Plain: "plain command", Never: "`\"no\"`",
+		Job: "job of a project", OneOff: "`mezzo run`", Gang: "gang",
 	}
 	rows := [len(table)]string{
 		Succeeded: "exits with 0", Worked: "… after ten seconds or more",
@@ -27,7 +28,8 @@ func TestDocs(t *testing.T) {
 	}
 	cells := map[Action]string{
 		Complete: "**done**", GiveUp: "**fails**", Retry: "retry", Requeue: "free retry", Replace: "replace", Relaunch: "launch again",
-		retryLarger: "retry¹", requeueIfAgreed: "retry²", requeueIfRepeatable: "free retry³", requeueIfLarger: "retry⁴",
+		retryLarger: "retry¹", retryIfLarger: "**fails**¹",
+		requeueIfAgreed: "retry²", requeueIfRepeatable: "free retry³", requeueIfLarger: "retry⁴",
 	}
 	want := "| the task | " + strings.Join(columns[:], " | ") + " |\n" + strings.Repeat("|---", len(columns)+1) + "|\n"
 	for cause, row := range table {

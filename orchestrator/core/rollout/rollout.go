@@ -13,7 +13,6 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/edits"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -76,9 +75,6 @@ func begin(s *state.Service, v *state.Version, policy spec.Update, trigger state
 		Phase: phase, Trigger: trigger, ID: r.Rollout.ID + 1, Version: v.Number, Release: release, Policy: policy,
 		Started: now, Progress: now, Replaces: replaces(s, v),
 	}
-	if trigger == state.Deploy && !v.Good {
-		noteMinRun(s, v)
-	}
 	s.SetCurrent(v)
 	s.NotePublished()
 	if trigger != state.Scale {
@@ -92,23 +88,6 @@ func title(r *state.Rollout) string {
 		return "rollout"
 	}
 	return fmt.Sprint("rollout of release ", r.Release)
-}
-
-// noteMinRun sets the MinRun of a version that is about to become the current one. Nothing in a Compose file without `restart`
-// tells a worker from a command, so the old tasks decide: the new ones must run as long as those have, and at least for a minute.
-// A long command that is replaced halfway can thus still complete. An old task that keeps crashing proves nothing.
-func noteMinRun(s *state.Service, v *state.Version) {
-	if s.Current == nil || s.LastCompleted != "" || v.Spec.Job != nil {
-		return
-	}
-	least := s.Current.MinRun // The old tasks may be gone already, after a stop-first update that has failed.
-	for _, t := range s.LiveTasks() {
-		works := t.IsProven() && t.Slot.Probation == 0
-		if works && !v.HasProgramOf(t.Version) {
-			least = max(least, restart.GoodRun, s.Store.Now.Sub(t.Running))
-		}
-	}
-	v.Edit().MinRun = max(v.MinRun, least)
 }
 
 // replaces reports whether a rollout of v would take the place of a version that has worked.

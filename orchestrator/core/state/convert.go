@@ -86,8 +86,8 @@ func (st *Store) repairUnusedNames() {
 func (st *Store) noteEarlierMigrations() {
 	st.EachService(func(s *Service) {
 		succeeded := func(r *Run) bool { return r.Outcome == api.Succeeded }
-		completed := s.LastCompleted != "" && s.Current.HasCompleted() || slices.ContainsFunc(s.Runs, succeeded)
-		if completed && !s.Removed && MayBeMigration(s.Current.Spec) && st.migrations[s.Project][s.Name] == 0 {
+		completed := s.Current.HasCompleted() || slices.ContainsFunc(s.Runs, succeeded)
+		if completed && !s.Removed && s.Current.Spec.Kind().MayMigrate() && st.migrations[s.Project][s.Name] == 0 {
 			st.NoteMigration(s.Project, s.Name)
 		}
 	})

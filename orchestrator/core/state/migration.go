@@ -3,9 +3,7 @@ package state
 import (
 	"slices"
 
-	"mezzo/api/mezzo/services/spec"
 	"mezzo/internal/sorted"
-	"mezzo/orchestrator/core/restart"
 )
 
 // This file tracks which migrations a volume's data has been through. A migration is a command that runs only once,
@@ -49,15 +47,6 @@ type Restored struct {
 type ReplacedMark struct {
 	Transfer string `json:"transfer"` // identifies the copy, as in api.OldCopy
 	Mark     Mark   `json:"mark"`
-}
-
-// MayBeMigration reports whether a service's command is not run again once it has succeeded. That is so for a job
-// without a schedule, and for a service that restarts never or only on failure.
-func MayBeMigration(s *spec.Service) bool {
-	if s.Job != nil {
-		return s.Job.Schedule == ""
-	}
-	return s.OneShot() || restart.PolicyOf(s) == restart.OnFailure
 }
 
 // NoteMigration records that the project's present data has been through the migration of the named service, by
@@ -136,7 +125,7 @@ func (st *Store) indexRestored(v *Volume) {
 // migration.
 func (st *Store) Lacks(r Restored, project, service string) (lacks, certain bool) {
 	s := st.Service(project, service)
-	if s.Exists() && (len(s.LiveTasks()) > 0 || !MayBeMigration(s.Current.Spec)) {
+	if s.Exists() && (len(s.LiveTasks()) > 0 || !s.Current.Spec.Kind().MayMigrate()) {
 		return false, false
 	}
 	if r.Origin != "" && r.Origin != project {

@@ -16,9 +16,8 @@ import (
 // slots like a server, and `mezzo up` does not wait for it to exit. Each slot remembers, in SlotRecord.Ran, how
 // each version's command ended in it.
 
-// Remember records the outcome of the task's command in SlotRecord.Ran, and a success also in
-// ServiceRecord.LastCompleted. It drops the entries of versions that are no longer kept. It does nothing for jobs,
-// which keep their own results, or for a retired slot.
+// Remember records the outcome of the task's command in SlotRecord.Ran. It drops the entries of versions that are no
+// longer kept. It does nothing for jobs, which keep their own results, or for a retired slot.
 func (t *Task) Remember(outcome api.Outcome) {
 	s := t.Service()
 	if t.Slot.Run != 0 || t.Slot.Retired || s.OneOff != nil {
@@ -32,9 +31,6 @@ func (t *Task) Remember(outcome api.Outcome) {
 		r.Ran = map[string]api.Outcome{}
 	}
 	r.Ran[t.Version.command()] = outcome
-	if outcome == api.Succeeded {
-		s.Edit().LastCompleted = t.Version.command()
-	}
 }
 
 // hasFailedForGood reports whether the slot has given up after a command that only a user may repeat.
@@ -69,9 +65,7 @@ func (s *Service) HasRun(v *Version, asked bool) bool {
 	return s.HasActiveSlot() && !slices.ContainsFunc(s.Slots, func(sl *Slot) bool { return !sl.Retired && sl.EarlierEnd(v, asked) == "" })
 }
 
-// HasCompleted reports whether the service or any of its slots remembers that the version's command has succeeded
-// and is not to be restarted.
+// HasCompleted reports whether a slot remembers that the version's command has succeeded and is not to be restarted.
 func (v *Version) HasCompleted() bool {
-	remembers := func(sl *Slot) bool { return sl.Ran[v.command()] == api.Succeeded }
-	return v.service.LastCompleted == v.command() || slices.ContainsFunc(v.service.Slots, remembers)
+	return slices.ContainsFunc(v.service.Slots, func(sl *Slot) bool { return sl.Ran[v.command()] == api.Succeeded })
 }

@@ -55,9 +55,6 @@ type ServiceRecord struct {
 	Profile sizing.Profile `json:"profile,omitzero"`
 	// SlowestStart is the longest time that any task of the service has run before it first became ready.
 	SlowestStart time.Duration `json:"slowest_start,omitempty"`
-	// LastCompleted identifies, by Version.command, the latest command that succeeded and will not be restarted.
-	// Unlike SlotRecord.Ran, it survives the deletion of the slots. See Version.HasCompleted.
-	LastCompleted string `json:"last_completed,omitempty"`
 	// Gap is set while a service that was ready before has no ready replica.
 	Gap Gap `json:"gap,omitzero"`
 	// StoppedAt is when a user stopped the service. It is zero unless the service is stopped. See package workload.

@@ -53,9 +53,6 @@ type VersionRecord struct {
 	// Answered lists the routes for whose host names an old replica answered a request for "/" without a server error, or stayed
 	// silent, just before this version was created. The new replicas of its update must answer without one. See AnswersToAwait.
 	Answered sites.RouteList `json:"answered,omitempty"`
-	// MinRun is set if the version replaces a program that kept running, such as a worker. During the update,
-	// a task that exits with 0 before it has run for so long has failed, and has not completed.
-	MinRun time.Duration `json:"min_run,omitempty"`
 	// Digest is the digest of the image, if the spec names the image by a tag. It is empty until the digest is
 	// known; see image.go.
 	Digest string `json:"digest,omitempty"`

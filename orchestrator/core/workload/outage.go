@@ -73,7 +73,8 @@ func shouldRun(s *state.Service) bool {
 	if s.Stopped() || s.Replicas == 0 && !s.Current.Spec.Global {
 		return false
 	}
-	hasWork := func(sl *state.Slot) bool { return !sl.Retired && sl.Done != api.Succeeded }
+	mayFail := s.Current.Spec.IsPlain() // Its failure is reported as such, and not as an outage.
+	hasWork := func(sl *state.Slot) bool { return !sl.Retired && (sl.Done == "" || sl.Done == api.GaveUp && !mayFail) }
 	return !s.HasActiveSlot() || slices.ContainsFunc(s.Slots, hasWork)
 }
 

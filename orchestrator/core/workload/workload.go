@@ -5,7 +5,6 @@
 package workload
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/reasons"
 	api "mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/lifecycle"
@@ -163,11 +163,7 @@ func (c *Controller) TaskUpdated(t *state.Task, update *v1.TaskStatus) {
 		}
 		cause, message := lifecycle.CauseOf(t, update), update.GetMessage()
 		lifecycle.Learn(t, update, cause)
-		switch {
-		case cause != restart.Succeeded:
-		case shouldHaveServed(t):
-			cause = restart.Failed
-		case shouldHaveKeptRunning(t):
+		if cause == restart.Succeeded && shouldHaveServed(t) {
 			cause, message = restart.Failed, strings.TrimPrefix(message+"; "+endedEarly, "; ")
 		}
 		lifecycle.End(t, update.GetState(), message, cause)
@@ -183,55 +179,29 @@ func (c *Controller) TaskEnded(t *state.Task, end restart.End, _ string) {
 	c.service.Store.Releases.TaskEnded(t, end.Cause)
 	t.NoteStopEnded()
 	c.kind.TaskEnded(t, end)
+	if t.Slot.Done != "" && t.Version.IsCurrent() && t.Spec().Kind().MayMigrate() { // Its successor has no port to take over.
+		t.ForgetPorts(t.Version.Served)
+	}
 }
 
-// mayHaveMigrated reports whether an ended task has run a migration. One that has ended halfway counts too, because it is a likely
-// reason for a restore. A task that is not a job's is taken for a server if it has ended halfway with a health check or a port, or
-// if it was stopped after it had listened on a port, and no version of its service has ever completed.
+// mayHaveMigrated reports whether restored data can lack the work of an ended task. A migration that has ended halfway counts too,
+// because it is a likely reason for the restore. A command counts only if it has completed, because it may be a worker.
 func mayHaveMigrated(t *state.Task, end restart.End) bool {
-	own := t.Spec()
-	switch {
-	case !state.MayBeMigration(own):
-		return false
-	case own.Job != nil:
-		return end.Ran || end.Cause == restart.Succeeded
-	}
-	isCommand := own.OneShot() && own.Task.Health == nil && len(own.Task.Ports) == 0
-	if t.Stopping { // A server may exit with 0 when it is stopped.
-		return end.Ran && isCommand && (t.Service().LastCompleted != "" || t.Version.Served == "")
-	}
-	return end.Cause == restart.Succeeded || end.Ran && isCommand
+	completed := end.Cause == restart.Succeeded && !t.Stopping // A worker may exit with 0 when it is stopped.
+	kind := t.Spec().Kind()
+	return kind.MayMigrate() && completed || kind == spec.Migration && end.Ran
 }
 
-// shouldHaveServed reports whether the exit code 0 of a task would count as completion, although the task has not proven itself, and
-// has a host name or belongs to a server's new version. A program that goes into the background ends like that, and must not replace
-// the old task.
+// shouldHaveServed reports whether the exit code 0 of a task would count as completion, although its spec describes a server, and it has
+// not proven itself. A program that goes into the background ends like that, and must not replace the old task.
 func shouldHaveServed(t *state.Task) bool {
-	policy, stable := restart.PolicyOf(t.Spec()), t.Service().Stable()
-	switch {
-	case t.IsProven() || policy != restart.OnFailure && policy != restart.Never:
-		return false
-	case t.Version.SitePorts() != "":
-		return true
-	case stable == nil || stable.Template == t.Version.Template:
-		return false
-	}
-	passedChecks := stable.Checked() && t.Version.Checked()
-	return (t.Awaits != "" || passedChecks) && !stable.HasCompleted()
+	own := t.Spec()
+	mayComplete := own.Job == nil && own.Restart.Condition != spec.Always
+	return mayComplete && !t.IsProven() && (own.Kind() == spec.Server || len(own.Task.Ports) > 0)
 }
 
-// endedEarly completes the message of a task for which shouldHaveKeptRunning is true.
-const endedEarly = `that is a failure, because the previous version kept running; if the command is meant to end, set restart: "no"`
-
-// shouldHaveKeptRunning reports whether the exit code 0 of a task would end its service, although the task belongs to a version that
-// is still being judged, and that has replaced a worker or a server. See state.VersionRecord.MinRun.
-func shouldHaveKeptRunning(t *state.Task) bool {
-	s, now := t.Service(), t.Store().Now
-	if restart.PolicyOf(t.Spec()) != restart.OnFailure || !t.Version.IsCurrent() || s.LastCompleted != "" {
-		return false
-	}
-	return !s.Current.Good && now.Sub(cmp.Or(t.Running, now)) < s.Current.MinRun
-}
+// endedEarly completes the message of a task for which shouldHaveServed is true.
+const endedEarly = `a service with a port or a health check must keep running; a command needs restart: "no" and no port`
 
 // Autoscale implements resize.Autoscaler. It does nothing unless the kind is one too.
 func (c *Controller) Autoscale(loads []float64) {

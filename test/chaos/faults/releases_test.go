@@ -26,7 +26,7 @@ services:
     ports: ["%d:80"]
     depends_on: {migrate: {condition: service_completed_successfully}}
     deploy: {replicas: 2, update_config: {monitor: 2s}}
-  worker: {<<: *common, command: [sleep, "9999"]}
+  worker: {<<: *common, command: [sleep, "9999"], restart: always}
   migrate: {<<: *common, command: ["true"]}
 `
 

@@ -260,7 +260,7 @@ func (u *upgrade) addData(binary string) {
 	before := u.countResidents()
 	u.retry(binary, "up", "-f", u.compose("front", "ports: ['8080:80']", "sleep 4242424; true"))
 	u.retry(binary, "up", "-f",
-		u.compose("store", "network_mode: host, volumes: ['data:/data']", "echo started >>/data/starts; sleep 4242424; true"))
+		u.compose("store", "restart: always, network_mode: host, volumes: ['data:/data']", "echo started >>/data/starts; sleep 4242424; true"))
 	u.awaitResidents(before + 2)
 	u.command(binary, "user", "add", "ann", "--no-team")
 	u.retry(binary, "roles", "quota", "set", "owner", "--guarantee=cpus:1")

@@ -21,6 +21,7 @@ x-holder: &holder
   image: %q
   command: [sh, -c, "touch /data/rows; exec sleep 5151515"]
   stop_signal: SIGKILL
+  restart: always
   environment: {HOLDER: "{{.Service.Name}}.{{.Task.Slot}}"}
   deploy: &deploy {update_config: {monitor: 100ms}}
 services:

@@ -16,6 +16,7 @@ name: shop
 services:
   db:
     image: %[1]s
+    restart: always
     entrypoint:
       - sh
       - -c

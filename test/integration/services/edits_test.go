@@ -19,6 +19,7 @@ x-common: &common
 services:
   app:
     <<: *common
+    restart: always
     user: "1000"
     volumes: ["./conf:/conf", "./conf/cache:/cache", "./compose.yaml:/conf/file.yaml:ro"]
     deploy: {update_config: {monitor: 200ms}}

@@ -18,7 +18,7 @@ const mistakesFile = `name: app
 x-common: &common {image: "upload://busybox", stop_grace_period: 1ms}
 services:
   web: {<<: *common, command: "httpd -f -p ${LISTEN}", ports: ["8080:80"], deploy: {update_config: {monitor: 200ms}}}
-  crash: {<<: *common, command: "sh -c '${CRASH}'", deploy: {update_config: {monitor: "${MONITOR:-1m}"}}}
+  crash: {<<: *common, command: "sh -c '${CRASH}'", restart: always, deploy: {update_config: {monitor: "${MONITOR:-1m}"}}}
   stuck: {<<: *common, command: "sleep 9999", x-mezzo: {schedule: "@yearly"}}
   nowhere: {<<: *common, deploy: {placement: {constraints: ["node.hostname == h9"]}}}
 `

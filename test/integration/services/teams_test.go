@@ -46,7 +46,7 @@ func (c *company) file(project string, services ...string) string {
 			fields = "image: 'upload://box', " + fields
 		}
 		text += fmt.Sprintf("  %s: {command: [sh, -c, 'echo started; sleep 100000'], network_mode: none, stop_grace_period: 0s,\n"+
-			"    deploy: {update_config: {monitor: 1s}}, %s}\n", name, fields)
+			"    restart: always, deploy: {update_config: {monitor: 1s}}, %s}\n", name, fields)
 	}
 	dir := c.t.TempDir()
 	for name, content := range map[string]string{"compose.yaml": text, "page.html": "hello"} {

@@ -17,6 +17,7 @@ func TestServiceBehindProxy(t *testing.T) {
 		sh := c.Client.Shell()
 		write := func(address, extension string) {
 			n.Write("compose.yaml", fmt.Sprintf(`name: shop
+x-mezzo: {rollback_after_migration: true}
 services:
   proxy: {image: "upload://busybox", command: [sleep, "9999"], stop_grace_period: 1s, deploy: {update_config: {monitor: 200ms}}}
   migrate: {image: "upload://busybox", command: [echo, %[1]q]}
@@ -25,7 +26,8 @@ services:
     command: [sh, -c, "echo at %[1]s | tee /index.html; exec httpd -f -h / -p %[1]s"]
     stop_grace_period: 1s
     depends_on: {migrate: {condition: service_completed_successfully}}
-    deploy: {update_config: {monitor: 200ms, failure_action: rollback}}
+    restart: always
+    deploy: {update_config: {monitor: 200ms}}
     x-mezzo: {%[2]s}
 `, address, extension))
 		}

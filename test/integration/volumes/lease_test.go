@@ -20,6 +20,7 @@ const writerFile = `
 services:
   writer:
     image: %s
+    restart: always
     command: [sh, -c, 'me=$$(cat /proc/sys/kernel/random/uuid); while :; do echo $$me >>/data/log; sleep 0.05; done']
     volumes: ["%s:/data"]
     x-mezzo: {failover: %t}

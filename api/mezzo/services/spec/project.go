@@ -14,7 +14,7 @@ type Project struct {
 	// Volumes has an entry for each volume that a service mounts. It is sorted by name.
 	Volumes []Volume `json:"volumes,omitempty"`
 	// AcceptsMigrations lets a failed release be rolled back automatically although it has run a migration, if that migration has
-	// completed. A Compose file sets it by stating `failure_action: rollback` for any service.
+	// completed. A Compose file sets it with the top-level key x-mezzo.rollback_after_migration.
 	AcceptsMigrations bool `json:"accepts_migrations,omitempty"`
 }
 

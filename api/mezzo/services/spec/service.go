@@ -226,7 +226,9 @@ type Condition string
 const (
 	Always    Condition = "any"
 	OnFailure Condition = "on-failure"
-	Never     Condition = "none"
+	// OnInterruption makes the service a plain command. Only a task that the cluster has ended is replaced, as after a drain.
+	OnInterruption Condition = "on-interruption"
+	Never          Condition = "none"
 )
 
 // Update says how tasks of one version replace those of another.

@@ -175,7 +175,7 @@ func (c *checker) checkService(s *Service, services map[string]*Service) {
 	c.checkLabels("labels", s.Labels)
 	c.require(s.Sources == "" || isDigest(s.Sources), "sources", "%.80q is not a sha256 digest", s.Sources)
 	c.checkPlacement(&s.Placement)
-	oneOf(c, "restart.condition", s.Restart.Condition, Always, OnFailure, Never)
+	oneOf(c, "restart.condition", s.Restart.Condition, Always, OnFailure, OnInterruption, Never)
 	c.between("restart.max_attempts", s.Restart.MaxAttempts, 0, 1_000_000)
 	c.durations("restart", s.Restart.Delay, s.Restart.Window)
 	c.checkUpdate("update", s, &s.Update, Rollback, Pause, Continue)

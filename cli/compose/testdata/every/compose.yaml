@@ -1,7 +1,9 @@
 # This file has every key that keys.go marks as honoured, each with a value that is not the default.
 name: sample
 include: [included.yaml]
+x-mezzo: {rollback_after_migration: true}
 services:
+  exposed: {image: exposed, expose: [80]}
   base:
     image: base
     hostname: first

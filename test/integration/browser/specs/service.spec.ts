@@ -50,7 +50,9 @@ test("a service shows its update as it goes, the difference, and the logs of bot
 
 test("a project lists its releases, and offers to go back only to one that has worked", async ({ page }) => {
   const project = unique("releases");
-  const file = (word: string, script = "exec sleep 9999") => ({ api: { command: ["sh", "-c", script], environment: { WORD: word } } });
+  const file = (word: string, script = "exec sleep 9999") => ({
+    api: { command: ["sh", "-c", script], environment: { WORD: word }, restart: "always" },
+  });
   await up(project, file("one"));
   await logIn(page, "bob");
   await open(page, "Services", project);

@@ -37,6 +37,7 @@ services:
   fails:
     <<: *common
     command: sh -c 'echo run >>/log/fails; test $$(wc -l </log/fails) = 2'
+    expose: [80] # Without a port, mezzo would run it only once too.
   never:
     <<: *common
     command: sh -c 'echo run >>/log/never; exit 1'
