@@ -38,7 +38,7 @@ func (c *Core) CheckAgentsUpgraded() error {
 		upgraded[a.Info.GetHostname()] = true
 	}
 	away := func(info *v1.AgentInfo) error {
-		return fmt.Errorf("agent %s is not connected; start it, or remove it with `mezzo agents rm`", info.GetHostname())
+		return fmt.Errorf("agent %s is not connected; start it, or let an admin remove it with `mezzo agents rm`", info.GetHostname())
 	}
 	if recovered := c.roster.Recovered(); len(recovered) > 0 {
 		return away(c.roster.Get(recovered[0]).Info)

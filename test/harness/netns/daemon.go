@@ -102,7 +102,8 @@ func (h *Host) ThawMaster() {
 // master of StartMaster, writes the caches to the disk, and turns the host off.
 func (h *Host) ShutDown() {
 	h.net.Logf("FAULT %s shuts down", h)
-	h.Run(slices.Concat([]string{h.Binary, "admin", "prepare-shutdown", "--"}, h.args[1:], []string{"--ip=" + h.IP, "--work_dir=" + h.WorkDir()})...)
+	command := []string{h.Binary, "admin", "prepare-shutdown", "--"}
+	h.Run(slices.Concat(command, h.args[1:], []string{"--ip=" + h.IP, "--work_dir=" + h.WorkDir()})...)
 	if h.Master != nil {
 		h.Master.Signal(syscall.SIGTERM)
 		h.Master.Wait()
