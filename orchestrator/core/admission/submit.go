@@ -63,6 +63,7 @@ func (pl *Planner) Submit(sub api.Submission, by state.Author) (api.Plan, error)
 		claims.RecordFile(pl.store, &sub)
 		pl.store.AddOrigin(sub.Project.Name, sub.Origin)
 		pl.volumes.Snapshots.Retry(sub.Project.Name)
+		pl.volumes.Snapshots.MarkTold(&sub.Project)
 	}
 	return plan, err
 }

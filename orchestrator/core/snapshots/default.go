@@ -180,6 +180,10 @@ func (c *Controller) Untold(p *spec.Project) (names []string, elsewhere bool) {
 	if c.told[p.Name] || !c.defaultEnabled || c.fallback != nil {
 		return nil, false
 	}
+	mayHaveVolumes := func(s spec.Service) bool { return len(s.Task.Mounts) > 0 }
+	if !c.cluster.HasVolumes() && !slices.ContainsFunc(p.Services, mayHaveVolumes) { // Reading the Facts visits all agents.
+		return nil, false
+	}
 	rules, titles := rulesOf(p)
 	s := c.view()
 	isUnset := func(key string) bool {
@@ -219,10 +223,12 @@ func (s *clusterView) hasAnonymous(project string, service *spec.Service) bool {
 	return service.KeepsVolumes() && (exists || declared)
 }
 
-// MarkTold records that a plan has told the users of a project about default snapshots. The record ends with the project.
-func (c *Controller) MarkTold(project string) {
-	c.told[project] = true
-	c.cluster.Save(toldPrefix+project, true)
+// MarkTold records that the plan of an applied submission has shown the result of Untold. The record ends with the project.
+func (c *Controller) MarkTold(p *spec.Project) {
+	if names, _ := c.Untold(p); len(names) > 0 {
+		c.told[p.Name] = true
+		c.cluster.Save(toldPrefix+p.Name, true)
+	}
 }
 
 // dropTold removes the records of MarkTold for the projects that no longer exist.

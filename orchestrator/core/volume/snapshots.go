@@ -56,7 +56,6 @@ func (m *Manager) noteDefault(p *proposal.Proposal, project *spec.Project) {
 	} else {
 		p.Note("mezzo takes hourly snapshots of %s as soon as the cluster has a second machine or a bucket", list)
 	}
-	p.Do(func() { m.Snapshots.MarkTold(project.Name) })
 }
 
 // StoredOn returns the volumes, also removed ones, that have snapshots on some agents. The result lacks the name of the team.
