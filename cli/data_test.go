@@ -60,6 +60,7 @@ func newDataCluster(t *testing.T, volumes string) *dataCluster {
 		}
 		return c.volumes
 	})
+	serve("POST "+services.VerdictPath, func(func(any)) any { return services.Verdict{Outcome: services.Succeeded} })
 	serve("POST "+services.PlanPath, func(decode func(any)) any {
 		var s services.Submission
 		decode(&s)

@@ -63,6 +63,11 @@ func (s *Services) Do(ctx context.Context, command services.Command) (*services.
 	return fetch[services.Plan](ctx, s.c, Request{Path: services.CommandPath, JSON: command, Repeatable: repeatable})
 }
 
+// Verdict returns how far the changes of a plan have got.
+func (s *Services) Verdict(ctx context.Context, wait *services.Wait) (*services.Verdict, error) {
+	return fetch[services.Verdict](ctx, s.c, Request{Path: services.VerdictPath, JSON: wait, Repeatable: true})
+}
+
 // Status returns the state of the selected services. It is empty if there are none.
 func (s *Services) Status(ctx context.Context, scope services.Scope) (*services.Status, error) {
 	return complete(fetch[services.Status](ctx, s.c, Request{Path: services.Path, Query: query(scope)}))

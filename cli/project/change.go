@@ -49,6 +49,9 @@ func change(
 	if len(commands) == 1 && commands[0].DryRun {
 		return preview(ctx, d, op, o, answers, commands[0])
 	}
+	if err := wait.check(ctx, op); err != nil {
+		return err
+	}
 	if err := confirmCommands(ctx, d, op, answers, commands); err != nil {
 		return err
 	}
@@ -83,6 +86,11 @@ func change(
 		err = errors.Join(err, wait.finish(ctx, d, op, plan, o.JSON()))
 	}
 	return err
+}
+
+// isIdle reports whether a plan changes nothing.
+func isIdle(plan *services.Plan) bool {
+	return !slices.ContainsFunc(plan.Changes, func(c services.Change) bool { return c.Action != services.Unchanged })
 }
 
 // rollbackText describes the rollback of a project, as a phrase that follows "roll". The target is the current release itself if

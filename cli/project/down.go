@@ -90,6 +90,9 @@ For seven days, mezzo volumes undelete can restore a deleted volume. Until then 
 		if unknown != nil && (!volumes || !errors.Is(unknown, resolve.ErrUnknown)) {
 			return unknown
 		}
+		if err := wait.check(ctx, op); err != nil {
+			return err
+		}
 		if err := confirmOrigin(ctx, d, op, answers, load, scope.Project, volumes); err != nil {
 			return err
 		}

@@ -2,7 +2,6 @@ package project
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,12 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/services"
-	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
-	"mezzo/cli/logs"
 )
 
 // ReleasesCommand returns `mezzo releases`.
@@ -79,24 +76,10 @@ func printReleases(d cmdutil.Deps, all []services.Release) error {
 	err := t.Flush()
 	for _, r := range all {
 		if f := r.Failure; f != nil && f.Next != "" {
-			fmt.Fprintf(d.Stdout, "\n%s: %s\n%s\n", output.OneLine(f.Service), output.OneLine(f.Cause), failureText(&r))
+			fmt.Fprintf(d.Stdout, "\n%s: %s\n%s\n", output.OneLine(f.Service), output.OneLine(f.Cause), joinLines(r.FailureLines()))
 		}
 	}
 	return err
-}
-
-// failureText says what has become of a failed release, and what a person can do.
-func failureText(r *services.Release) string {
-	f := r.Failure
-	text := fmt.Sprintf("release %d of %s has failed because of %s", r.Number, r.Project, f.Service)
-	lines := []string{text + "; " + f.Running, "Next: " + f.Next}
-	if f.WentBackTo == 0 {
-		lines = []string{text + ". It is not rolled back automatically: " + f.Stays, "Now: " + f.Running, "Next: " + f.Next}
-	}
-	for i := range lines {
-		lines[i] = output.OneLine(lines[i])
-	}
-	return strings.Join(lines, "\n")
 }
 
 // RollbackCommand returns `mezzo rollback`.
@@ -137,56 +120,4 @@ With SERVICE, only that service is rolled back; ` + "`mezzo describe SERVICE` li
 		}
 		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Data: data, DryRun: *dryRun}}, nil
 	})
-}
-
-// failedRelease returns the release that the plan has made if that has failed, or nil.
-func (r *rollout) failedRelease() *services.Release {
-	if r.project == nil || r.project.FailedRelease == nil || r.project.FailedRelease.Number != r.plan.Release {
-		return nil
-	}
-	return r.project.FailedRelease
-}
-
-// awaitsVerdict reports whether a service of the plan's release has failed, and the masters have yet to decide on a rollback.
-func (r *rollout) awaitsVerdict() bool {
-	if r.project == nil || r.project.Release == nil || r.project.Blocked != "" {
-		return false
-	}
-	return r.project.Release.Number == r.plan.Release && r.project.Release.Failing
-}
-
-// judgeReturn replaces judge for a release that goes back by itself. It waits until the earlier one runs again.
-func (r *rollout) judgeReturn(ctx context.Context, failed *services.Release) (done bool, err error) {
-	f := failed.Failure
-	r.show("", fmt.Sprintf("%s has failed; rolling back to release %d", f.Service, f.WentBackTo), true /* failure */)
-	returns := func(s services.Service) bool {
-		rolls := s.Rollout != nil && s.Rollout.Outcome == services.InProgress && s.State != services.Stopped && s.State != services.Stopping
-		return rolls || s.State == services.Removing && !stillServes(&s)
-	}
-	if slices.ContainsFunc(r.project.Services, returns) && r.project.Blocked == "" {
-		return false, nil
-	}
-	name, what := f.Service, "failed"
-	if s := r.service(f.Service); s != nil {
-		if s.Rollout != nil && s.Rollout.Outcome == services.RolledBack {
-			what = fmt.Sprintf("release %d failed, and was rolled back", failed.Number)
-		}
-		if i := slices.IndexFunc(s.Tasks, func(t services.Task) bool { return t.ID == f.Task }); i >= 0 {
-			name = resolve.ReplicaName(s.Name, s.Tasks[i])
-		}
-	}
-	r.show(f.Service, what+": "+output.OneLine(f.Cause), true /* failure */)
-	if f.Task != "" {
-		text, _ := logs.LastOutput(ctx, r.d, r.op, views.FullID(r.project.FrameworkID, f.Task), 10) // the output is only a hint
-		r.printOutput(name, text)
-	}
-	return true, errors.New(failureText(failed))
-}
-
-// withRelease adds what has become of the plan's release to the error of a failed service.
-func (r *rollout) withRelease(err error) error {
-	if failed := r.failedRelease(); err != nil && failed != nil && failed.Failure.WentBackTo == 0 {
-		return fmt.Errorf("%w\n%s", err, failureText(failed))
-	}
-	return err
 }

@@ -37,6 +37,14 @@ func addWaitFlags(cmd *cobra.Command) *waitFlags {
 	return w
 }
 
+// check fails if the command is to wait, and the leader can't give a verdict. Call it before anything is changed.
+func (w *waitFlags) check(ctx context.Context, op *cmdutil.Operator) error {
+	if w.detach {
+		return nil
+	}
+	return op.Client.RequireCurrent(ctx, "can't tell whether a change succeeds, so nothing has changed (--detach does not wait)")
+}
+
 // finish waits until the services of a submitted plan have converged, and prints their state. It fails unless
 // all changes have succeeded.
 func (w *waitFlags) finish(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, plan *services.Plan, asJSON bool) error {
@@ -77,44 +85,38 @@ type rollout struct {
 	seen    map[string]bool   // all progress lines so far
 	began   time.Time         // when the waiting began
 	changed time.Time         // when the last line was added to seen
-	moving  map[string]bool   // the IDs of the tasks that a rebalance has wanted to move
-	adopted map[string]uint64 // the versions of the rollouts that an earlier command has begun, by service; see adopt
-
+	wait    services.Wait     // the next request for the verdict
 }
 
 func newRollout(d cmdutil.Deps, op *cmdutil.Operator, plan *services.Plan) *rollout {
-	return &rollout{
-		d: d, op: op, plan: plan, shown: map[string]string{}, seen: map[string]bool{}, moving: map[string]bool{}, adopted: map[string]uint64{},
-	}
+	now := time.Now()
+	return &rollout{d: d, op: op, plan: plan, wait: plan.Wait(), shown: map[string]string{}, seen: map[string]bool{}, began: now, changed: now}
 }
 
-// verdict is how far a change has got.
-type verdict int
+// ask returns the leader's verdict on the plan.
+func (r *rollout) ask(ctx context.Context) (*services.Verdict, error) {
+	r.wait.Seconds = time.Since(r.began).Seconds()
+	v, err := r.op.Services().Verdict(ctx, &r.wait)
+	if err == nil {
+		r.project, r.wait.Moving = v.Project, v.Moving
+	}
+	return v, err
+}
 
-const (
-	pending verdict = iota
-	succeeded
-	failed
-)
-
+// await prints the leader's verdict until that is final. It fails unless the plan has succeeded.
 func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
-	r.began = time.Now()
-	r.changed = r.began
-	for wait := 50 * time.Millisecond; ; wait = min(wait*5/4, time.Second) {
+	for wait, answered := 50*time.Millisecond, r.began; ; wait = min(wait*5/4, time.Second) {
 		if err := r.awaitData(ctx, timeout); err != nil {
 			return err
 		}
-		status, err := r.op.Services().Status(ctx, services.Scope{Team: r.plan.Team, Project: r.plan.Project})
-		switch {
+		switch v, err := r.ask(ctx); {
 		case err == nil:
-			r.project = nil
-			if len(status.Projects) > 0 {
-				r.project = &status.Projects[0]
+			answered = time.Now()
+			r.print(v)
+			if v.Outcome != services.InProgress {
+				return r.explain(ctx, v)
 			}
-			if done, err := r.judge(ctx); done {
-				return r.withRelease(err)
-			}
-		case ctx.Err() != nil || !client.IsTransient(err) || time.Since(r.changed) > spec.DefaultDeadline.D():
+		case ctx.Err() != nil || !client.IsTransient(err) || time.Since(answered) > spec.DefaultDeadline.D():
 			return fmt.Errorf("the change is saved, but its progress is unknown: %w", err)
 		default:
 			r.show("", output.OneLine(err.Error())+"; still waiting", false /* failure */)
@@ -140,82 +142,75 @@ func (r *rollout) awaitData(ctx context.Context, timeout time.Duration) error {
 		ctx, cancel = context.WithDeadline(ctx, r.began.Add(timeout))
 		defer cancel()
 	}
-	followed, err := volume.AwaitTransfers(ctx, r.d, r.op, r.plan.Team, kept)
-	if followed {
-		r.changed = time.Now()
-	}
+	err := volume.AwaitTransfers(ctx, r.d, r.op, r.plan.Team, kept)
 	if ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-// judge prints what has changed, and reports whether the waiting is over. The error names the failed services.
-func (r *rollout) judge(ctx context.Context) (done bool, err error) {
-	if failed := r.failedRelease(); failed != nil && failed.Failure.WentBackTo != 0 {
-		return r.judgeReturn(ctx, failed)
+// isReturn reports whether the release of a verdict is rolled back automatically.
+func isReturn(v *services.Verdict) bool { return v.Failure != nil && v.Failure.WentBackTo != 0 }
+
+// print prints the lines of a verdict that are new. It leaves out the unchanged services that are well.
+func (r *rollout) print(v *services.Verdict) {
+	if v.Outcome == services.InProgress && len(v.Reason) > 0 {
+		r.show("", output.OneLine(v.Reason[0]), true /* failure */)
 	}
-	var failures, waiting, notReady []string
-	active, rolling, idle := false, false, isIdle(r.plan)
-	sitesAreKnown := true
-	for _, c := range r.plan.Changes {
-		s := r.service(c.Service)
-		c = r.adopt(c, s)
-		v, text := judgeChange(c, s)
-		if c.Action == services.Adjust && s != nil {
-			v, text = r.judgeMoves(s, v, text)
-		}
-		unchanged := c.Action == services.Unchanged && s != nil
-		if unchanged {
-			v = judgeUnchanged(s, idle, time.Since(r.began))
-		}
-		if hasSites(s) {
-			sitesAreKnown = time.Since(r.began) >= siteCheckTime
-			if !servesSites(s) && (v == succeeded || unchanged && v == pending) {
-				v, text = judgeUnserved(s, time.Since(r.began)), text+"; its host names lead to no ready replica"
-			}
-		}
-		if (!unchanged || v != succeeded || r.shown[c.Service] != "") && !r.soonHealthy(s, v) {
-			r.show(c.Service, text, s != nil && s.Reason == reasons.Retrying)
-		}
-		switch {
-		case v == failed && unchanged:
-			notReady = append(notReady, c.Service)
-		case v == failed:
-			failures = append(failures, c.Service)
-		case v == pending:
-			waiting = append(waiting, c.Service)
-			active = active || s.State != services.Waiting && s.State != services.Degraded && !isDownAndIdle(s) && !stillServes(s)
-			rolling = rolling || isRolling(s)
+	for i, c := range v.Changes {
+		s := cmp.Or(r.service(c.Service), &services.Service{})
+		isNews := r.wait.Changes[i].Action != services.Unchanged || c.Outcome != services.Succeeded || r.shown[c.Service] != ""
+		if isNews && !isReturn(v) && !r.soonHealthy(s) {
+			r.show(c.Service, output.OneLine(c.Reason), s.Reason == reasons.Retrying)
 		}
 	}
-	switch {
-	case len(waiting) > 0 && r.project.Blocked != "":
-		return true, fmt.Errorf("no task can be launched: %s", output.OneLine(r.project.Blocked))
-	case len(failures) > 0 && r.awaitsVerdict():
-		return false, nil
-	case len(failures) > 0 && !active: // the services that wait may depend on one that has failed
-		if r.project != nil {
-			_ = resolve.AddJobTasks(ctx, r.op, r.project) // the output is only a hint
-		}
-		for _, name := range failures[:min(len(failures), 5)] {
-			r.printLastOutput(ctx, r.service(name))
-		}
-		return true, fmt.Errorf("%s failed; `mezzo describe %s/%s` shows more", output.Abridged(failures, 5), r.plan.Project, failures[0])
-	case len(waiting) > 0 && !active && !rolling && time.Since(r.changed) > spec.DefaultDeadline.D(): // a rollout has its own deadline
-		return true, fmt.Errorf("%s made no progress in %v; the cluster goes on trying", strings.Join(waiting, ", "), spec.DefaultDeadline)
-	case len(waiting) == 0 && len(notReady) > 0:
-		return true, notReadyError(r.plan.Project, notReady)
-	}
-	return len(waiting) == 0 && sitesAreKnown, nil
 }
 
 // soonHealthy reports whether a new service only waits for the end of update_config.monitor. That gets a line only if it takes long.
-func (r *rollout) soonHealthy(s *services.Service, v verdict) bool {
-	if v != pending || s == nil || s.State != services.Starting {
-		return false
+func (r *rollout) soonHealthy(s *services.Service) bool {
+	return s.State == services.Starting && s.Ready >= s.Desired && s.Message == "" && time.Since(r.changed) < 15*time.Second
+}
+
+// explain returns the error of a final verdict, after it has printed the last output of the services that have failed.
+func (r *rollout) explain(ctx context.Context, v *services.Verdict) error {
+	if v.Outcome == services.Succeeded {
+		return nil
 	}
-	return s.Ready >= s.Desired && s.Message == "" && time.Since(r.changed) < 15*time.Second
+	if isReturn(v) {
+		r.printReturn(ctx, v)
+	} else if r.project != nil {
+		_ = resolve.AddJobTasks(ctx, r.op, r.project) // the output is only a hint
+		failed := slices.DeleteFunc(v.Changes, func(c services.ChangeVerdict) bool { return c.Outcome == services.Succeeded })
+		for _, c := range failed[:min(len(failed), 5)] {
+			r.printLastOutput(ctx, r.service(c.Service))
+		}
+	}
+	return errors.New(joinLines(v.Reason))
+}
+
+// printReturn prints why the release of a verdict was rolled back, with the output of the task that has failed.
+func (r *rollout) printReturn(ctx context.Context, v *services.Verdict) {
+	f := v.Failure
+	if i := slices.IndexFunc(v.Changes, func(c services.ChangeVerdict) bool { return c.Service == f.Service }); i >= 0 {
+		r.show(f.Service, output.OneLine(v.Changes[i].Reason), false /* failure */)
+	}
+	name, s := f.Service, cmp.Or(r.service(f.Service), &services.Service{})
+	if i := slices.IndexFunc(s.Tasks, func(t services.Task) bool { return t.ID == f.Task }); i >= 0 {
+		name = resolve.ReplicaName(s.Name, s.Tasks[i])
+	}
+	if f.Task != "" {
+		text, _ := logs.LastOutput(ctx, r.d, r.op, views.FullID(r.project.FrameworkID, f.Task), 10) // the output is only a hint
+		r.printOutput(name, text)
+	}
+}
+
+// joinLines joins lines from the leader, which may quote the output of a task.
+func joinLines(lines []string) string {
+	var safe []string
+	for _, line := range lines {
+		safe = append(safe, output.OneLine(line))
+	}
+	return strings.Join(safe, "\n")
 }
 
 func (r *rollout) service(name string) *services.Service {
@@ -227,16 +222,7 @@ func (r *rollout) service(name string) *services.Service {
 	return nil
 }
 
-// steadyMessage returns the message of a service without the state of its next attempt, which changes every second.
-func steadyMessage(s *services.Service) string {
-	if s.Reason == reasons.Retrying {
-		return output.OneLine(s.Detail) + "; trying again"
-	}
-	return output.OneLine(s.Message)
-}
-
 // show prints the progress line of a service, unless it is the same as before. It prints each failure only once.
-// A line that it has seen before is no progress, so the wait for a service that keeps crashing ends.
 func (r *rollout) show(service, text string, failure bool) {
 	line := strings.TrimPrefix(service+": "+text, ": ")
 	key := line
@@ -252,75 +238,6 @@ func (r *rollout) show(service, text string, failure bool) {
 		r.changed = time.Now()
 	}
 	r.op.Progress("%s", line)
-}
-
-// judgeMoves corrects the result of judgeChange for a rebalance, during which the service stays healthy.
-func (r *rollout) judgeMoves(s *services.Service, v verdict, text string) (verdict, string) {
-	moving, stayed := 0, 0
-	for _, t := range s.Tasks {
-		if t.Moving {
-			r.moving[t.ID] = true
-			moving++
-		} else if r.moving[t.ID] && t.Ready {
-			stayed++
-		}
-	}
-	switch {
-	case moving > 0:
-		return pending, strings.TrimSuffix("moving "+output.Counted(moving, "replica")+": "+steadyMessage(s), ": ")
-	case stayed > 0 && v == succeeded:
-		return failed, output.Counted(stayed, "replica") + " could not move in time"
-	}
-	return v, text
-}
-
-// judgeChange returns how far a change has got, and a line that says so. s is nil if the service does not exist.
-func judgeChange(c services.Change, s *services.Service) (verdict, string) {
-	switch {
-	case s == nil && c.Action == services.Remove:
-		return succeeded, "removed"
-	case s == nil:
-		return failed, "another request has removed it"
-	case c.Action == services.Remove && s.State != services.Removing:
-		return failed, "another request has started it again"
-	}
-	text := output.StateText(s.State)
-	if s.Desired > 0 && !s.IsJob() && s.State != services.Removing && s.State != services.Completed {
-		text += fmt.Sprintf(", %d of %d ready", min(s.Ready, s.Desired), s.Desired)
-	}
-	if s.State == services.Updating {
-		text += fmt.Sprintf(", %d updated", s.UpToDate)
-	}
-	if s.Message != "" {
-		text += ": " + steadyMessage(s)
-	}
-	if c.Action == services.StopTasks {
-		return judgeStop(s, text)
-	}
-	sameVersion := c.Action == services.Adjust || c.Action == services.StartTasks
-	newTasks := c.Action == services.Create || c.Action == services.Update || c.Action == services.Resize
-	ours := s.Rollout != nil && (newTasks && s.Rollout.Version >= c.Version || sameVersion && s.Rollout.Version == c.Version)
-	switch {
-	case s.State == services.Stopping || s.State == services.Stopped:
-		return failed, "another request has stopped it"
-	case s.State == services.RollingBack || ours && s.Rollout.Outcome == services.InProgress:
-		return pending, text
-	case ours && s.Rollout.Outcome == services.RolledBack:
-		return failed, "the rollout failed, and this service was rolled back: " + output.OneLine(s.Rollout.Message)
-	case ours && s.Rollout.Outcome == services.GaveUp:
-		return failed, "the rollout failed: " + output.OneLine(cmp.Or(s.Rollout.Message, steadyMessage(s)))
-	case ours && s.Rollout.Version > c.Version:
-		return failed, "another request has replaced this update"
-	case c.Action == services.Update && s.Rollout != nil && s.Rollout.Version == s.Version && s.Version < c.Version:
-		return failed, "a rollback has replaced this update"
-	case s.State == services.Failed || isCrashing(s) && s.Ready < s.Desired:
-		return failed, text
-	case ours && !s.NextRun.IsZero(): // the command does not wait for a scheduled run
-		return succeeded, text
-	case s.State == services.Healthy || s.State == services.Scheduled || s.State == services.Completed || s.OnlyClosedPort():
-		return succeeded, text
-	}
-	return pending, text
 }
 
 // printLastOutput prints the end of the output of the service's latest failed task, if there is any. It

@@ -49,6 +49,9 @@ func StartDependencies(
 	if err := file.Select(names, true /* withDependencies */); err != nil {
 		return nil, err
 	}
+	if err := op.Client.RequireCurrent(ctx, "can't tell whether the dependencies start (--no-deps runs without them)"); err != nil {
+		return nil, err
+	}
 	others := upper{d: d, op: op, file: file, terse: true, pull: PullPolicy, consent: consent{flags: data}, answers: answers}
 	return others.apply(ctx)
 }
@@ -101,18 +104,17 @@ func AwaitDependencies(
 ) error {
 	r, shown, changed := newRollout(d, op, plan), "", time.Now()
 	for wait := 50 * time.Millisecond; ; wait = min(wait*5/4, time.Second) {
-		status, err := op.Services().Status(ctx, services.Scope{Team: plan.Team, Project: plan.Project})
+		v, err := r.ask(ctx)
 		if err != nil && !client.IsTransient(err) {
 			return err
 		}
 		line := "waiting for a master"
 		if err == nil {
-			r.project = nil
-			if len(status.Projects) > 0 {
-				r.project = &status.Projects[0]
-			}
-			if line, err = r.unmet(all); err != nil || line == "" {
+			if line, err = r.unmet(v, all); err != nil || line == "" {
 				return err
+			}
+			if v.Outcome == services.InProgress { // The leader has its own deadlines.
+				changed = time.Now()
 			}
 		}
 		if line != shown {
@@ -128,28 +130,19 @@ func AwaitDependencies(
 }
 
 // unmet describes the first dependency that is not met yet, or returns "". It fails if a required one has failed.
-func (r *rollout) unmet(all []spec.Dependency) (line string, err error) {
-	bad := r.failedRelease()
-	for _, d := range all {
-		isChanged := func(c services.Change) bool { return c.Service == d.Service && c.Action != services.Unchanged }
-		if bad != nil && bad.Failure.WentBackTo != 0 && !d.Optional && slices.ContainsFunc(r.plan.Changes, isChanged) {
-			// The earlier version may meet the condition, but the task needs the new one.
-			return "", fmt.Errorf("the task depends on %s, whose release was rolled back because of %s: %s; --no-deps runs without it",
-				d.Service, bad.Failure.Service, output.OneLine(bad.Failure.Cause))
-		}
-		s := r.service(d.Service)
-		if s != nil && meets(s, d.Until) {
+func (r *rollout) unmet(v *services.Verdict, all []spec.Dependency) (line string, err error) {
+	for _, c := range v.Changes {
+		i := slices.IndexFunc(all, func(d spec.Dependency) bool { return d.Service == c.Service })
+		if i < 0 {
 			continue
 		}
-		change := services.Change{Service: d.Service, Action: services.Unchanged}
-		if i := slices.IndexFunc(r.plan.Changes, func(c services.Change) bool { return c.Service == d.Service }); i >= 0 {
-			change = r.plan.Changes[i]
-		}
-		switch v, text := judgeChange(change, s); {
-		case v == failed && !d.Optional:
-			return "", fmt.Errorf("the task depends on %s: %s; --no-deps runs without it", d.Service, text)
-		case v != failed:
-			line = cmp.Or(line, fmt.Sprintf("waiting until %s is %s: it is %s", d.Service, d.Until, text))
+		// After a rollback, the earlier version may meet the condition, but the task needs the new one.
+		switch d, s := all[i], r.service(c.Service); {
+		case c.Outcome != services.RolledBack && s != nil && meets(s, d.Until):
+		case c.Outcome == services.InProgress, c.Outcome == services.Succeeded:
+			line = cmp.Or(line, fmt.Sprintf("waiting until %s is %s: it is %s", d.Service, d.Until, output.OneLine(c.Reason)))
+		case !d.Optional:
+			return "", fmt.Errorf("the task depends on %s: %s; --no-deps runs without it", d.Service, output.OneLine(c.Reason))
 		}
 	}
 	return line, nil

@@ -10,20 +10,14 @@ import (
 
 // TestRunAfterFailedDependency waits for a migration that has failed. After the rollback, its earlier version shows as completed.
 func TestRunAfterFailedDependency(t *testing.T) {
-	failure := &services.ReleaseFailure{Service: "migrate", Cause: "exit code 1", WentBackTo: 1}
-	r := rollout{
-		plan: &services.Plan{Release: 2, Changes: []services.Change{{Service: "migrate", Action: services.Update}}},
-		project: &services.Project{
-			Services:      []services.Service{{Name: "migrate", State: services.Completed}},
-			FailedRelease: &services.Release{Number: 2, Failure: failure},
-		},
-	}
+	r := rollout{project: &services.Project{Services: []services.Service{{Name: "migrate", State: services.Completed}}}}
+	v := &services.Verdict{Changes: []services.ChangeVerdict{{Service: "migrate", Outcome: services.RolledBack, Reason: "exit code 1"}}}
 	needed := []spec.Dependency{{Service: "migrate", Until: spec.Completed}}
-	if _, err := r.unmet(needed); err == nil || !strings.Contains(err.Error(), "exit code 1") {
+	if _, err := r.unmet(v, needed); err == nil || !strings.Contains(err.Error(), "exit code 1") {
 		t.Errorf("got %v, want the failure of the release", err)
 	}
-	r.plan.Release = 3
-	if line, err := r.unmet(needed); line != "" || err != nil {
-		t.Errorf("after the failure of an earlier release: got %q and %v", line, err)
+	v.Changes[0].Outcome = services.Succeeded
+	if line, err := r.unmet(v, needed); line != "" || err != nil {
+		t.Errorf("after a success: got %q and %v", line, err)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/sites"
 	"mezzo/cli/compose"
@@ -99,122 +98,6 @@ func TestFindService(t *testing.T) {
 	}
 }
 
-// TestJudgeChange checks when `mezzo up` stops waiting, and with which exit code.
-func TestJudgeChange(t *testing.T) {
-	for name, row := range map[string]struct {
-		action  services.Action // of a change to version 2
-		state   services.State
-		version uint64 // of the rollout
-		outcome services.Outcome
-		want    verdict
-	}{
-		"healthy, but still monitored":      {services.Update, services.Healthy, 2, services.InProgress, pending},
-		"updated":                           {services.Update, services.Healthy, 2, services.Succeeded, succeeded},
-		"healthy in the old version":        {services.Update, services.Healthy, 2, services.RolledBack, failed},
-		"replaced by a concurrent update":   {services.Update, services.Healthy, 3, services.Succeeded, failed},
-		"undone by a concurrent rollback":   {services.Update, services.Healthy, 1, services.Succeeded, failed},
-		"no room for the new replicas":      {services.Adjust, services.Waiting, 2, services.GaveUp, failed},
-		"an earlier update was rolled back": {services.Adjust, services.Healthy, 3, services.RolledBack, succeeded},
-		"updated, but not healthy yet":      {services.Update, services.Degraded, 2, services.Succeeded, pending},
-		"its tasks are stopping":            {services.Remove, services.Removing, 2, services.Succeeded, pending},
-	} {
-		s := &services.Service{State: row.state, Version: row.version, Rollout: &services.Rollout{Version: row.version, Outcome: row.outcome}}
-		if got, text := judgeChange(services.Change{Action: row.action, Version: 2}, s); got != row.want {
-			t.Errorf("%s: got verdict %d (%s), want %d", name, got, text, row.want)
-		}
-	}
-}
-
-// TestWaitsOnlyForChanges judges a plan that updates web, or changes nothing, beside another service in various states.
-func TestWaitsOnlyForChanges(t *testing.T) {
-	done, rolling := &services.Rollout{Version: 1, Outcome: services.Succeeded}, &services.Rollout{Version: 1, Outcome: services.InProgress}
-	running := services.Service{Mode: "job", State: services.Starting, NextRun: time.Unix(1, 0), Rollout: done}
-	lost := services.Service{State: services.Degraded, Desired: 1, Rollout: done, Tasks: []services.Task{{State: "TASK_UNKNOWN"}}}
-	restarting := services.Service{State: services.Degraded, Desired: 1, Rollout: done, Tasks: []services.Task{{State: "TASK_STARTING"}}}
-	unplaced := services.Service{State: services.Waiting, Desired: 1, Rollout: rolling}
-	for name, row := range map[string]struct {
-		web, action services.Action // the second is that of the other service
-		other       services.Service
-		want        string
-	}{
-		"a scheduled run":                 {services.Update, services.Unchanged, running, "true <nil>"},
-		"a scheduled run, and no change":  {services.Unchanged, services.Unchanged, running, "true <nil>"},
-		"a scheduled run of a new policy": {services.Unchanged, services.Adjust, running, "true <nil>"},
-		"an earlier rollout":              {services.Update, services.Unchanged, unplaced, "true <nil>"},
-		"a repeat during a rollout":       {services.Unchanged, services.Unchanged, unplaced, "false <nil>"},
-		"a repeat during a restart":       {services.Unchanged, services.Unchanged, restarting, "false <nil>"},
-		"a restart":                       {services.Update, services.Unchanged, restarting, "true <nil>"},
-		"no ready replica":                {services.Update, services.Unchanged, lost, "true other is down"},
-		"no ready replica, and no change": {services.Unchanged, services.Unchanged, lost, "true other is down"},
-		"a short life in a crash loop": {
-			services.Update, services.Unchanged, services.Service{State: services.Failing, Desired: 1, Ready: 1, Failing: 1, Rollout: done},
-			"true other is down or keeps failing",
-		},
-		"some replicas are ready": {
-			services.Update, services.Unchanged, services.Service{State: services.Degraded, Desired: 2, Ready: 1, Rollout: done}, "true <nil>",
-		},
-	} {
-		r := newRollout(cmdutil.Deps{}, &cmdutil.Operator{Progress: func(string, ...any) {}}, &services.Plan{Changes: []services.Change{
-			{Service: "web", Action: row.web, Version: 1}, {Service: "other", Action: row.action, Version: 1},
-		}})
-		r.began = time.Now().Add(-returnTime)
-		r.changed = time.Now()
-		row.other.Name = "other"
-		web := services.Service{Name: "web", State: services.Healthy, Desired: 1, Ready: 1, Rollout: done}
-		r.project = &services.Project{Services: []services.Service{web, row.other}}
-		over, err := r.judge(t.Context())
-		if got := fmt.Sprint(over, " ", err); !strings.HasPrefix(got, row.want) {
-			t.Errorf("%s: got %q, want %q", name, got, row.want)
-		}
-	}
-}
-
-// TestSuccessNeedsServedSites checks that no command succeeds while a host name leads to no ready replica.
-func TestSuccessNeedsServedSites(t *testing.T) {
-	done, rolling := &services.Rollout{Version: 1, Outcome: services.Succeeded}, &services.Rollout{Version: 1, Outcome: services.InProgress}
-	live := []services.Task{{State: "TASK_RUNNING"}}
-	healthy := services.Service{State: services.Healthy, Desired: 1, Ready: 1, UpToDate: 1, Rollout: done}
-	closed := services.Service{State: services.IsDown, Desired: 1, Reason: reasons.NotListening, Rollout: done, Tasks: live}
-	for name, row := range map[string]struct {
-		other, action services.Action // the second is that of the site's service
-		site          services.Service
-		waited        time.Duration
-		want          string
-	}{
-		"it serves":                 {services.Unchanged, services.Unchanged, healthy, returnTime, "true <nil>"},
-		"its port may just be shut": {services.Unchanged, services.Unchanged, healthy, -time.Hour, "false <nil>"},
-		"a closed port":             {services.Unchanged, services.Unchanged, closed, returnTime, "true site is down"},
-		"a closed port, aside":      {services.Update, services.Unchanged, closed, returnTime, "true site is down"},
-		"a restart": {
-			services.Update, services.Unchanged, services.Service{State: services.IsDown, Desired: 1, Rollout: done, Tasks: live},
-			returnTime, "false <nil>",
-		},
-		"an earlier command adds the name": {
-			services.Update, services.Unchanged, services.Service{State: services.Updating, Desired: 1, Ready: 1, Rollout: rolling},
-			returnTime, "false <nil>",
-		},
-		"it has exited with 0": {
-			services.Update, services.Unchanged, services.Service{State: services.Completed, Desired: 1, Rollout: done},
-			returnTime, "true site is down",
-		},
-		"no replicas": {
-			services.Update, services.Update, services.Service{State: services.Healthy, Rollout: done}, returnTime, "true <nil>",
-		},
-	} {
-		r := newRollout(cmdutil.Deps{}, &cmdutil.Operator{Progress: func(string, ...any) {}}, &services.Plan{Changes: []services.Change{
-			{Service: "other", Action: row.other, Version: 1}, {Service: "site", Action: row.action, Version: 1},
-		}})
-		r.began, r.changed = time.Now().Add(-row.waited), time.Now()
-		row.site.Name, row.site.Sites = "site", []sites.Site{{Name: "shop.example"}}
-		r.project = &services.Project{Services: []services.Service{healthy, row.site}}
-		r.project.Services[0].Name = "other"
-		over, err := r.judge(t.Context())
-		if got := fmt.Sprint(over, " ", err); !strings.HasPrefix(got, row.want) {
-			t.Errorf("%s: got %q, want %q", name, got, row.want)
-		}
-	}
-}
-
 // TestAwaitsProxies checks that a command that replaces the team's own proxy does not end before an agent serves the sites.
 func TestAwaitsProxies(t *testing.T) {
 	blocked := sites.Proxy{Problem: "another program had port 443"}
@@ -238,21 +121,6 @@ func TestAwaitsProxies(t *testing.T) {
 	}
 }
 
-// TestRepeatedUpReportsRollback checks the exit code of a command that only waits for the rollout of an earlier one.
-func TestRepeatedUpReportsRollback(t *testing.T) {
-	plan := &services.Plan{Changes: []services.Change{{Service: "web", Action: services.Unchanged, Version: 2}}}
-	r := newRollout(cmdutil.Deps{}, &cmdutil.Operator{Progress: func(string, ...any) {}}, plan)
-	rollout := &services.Rollout{Version: 2, Outcome: services.InProgress}
-	web := services.Service{Name: "web", State: services.Healthy, Desired: 1, Ready: 1, Rollout: rollout}
-	for _, outcome := range []services.Outcome{services.InProgress, services.RolledBack} {
-		rollout.Outcome = outcome
-		want := map[services.Outcome]verdict{services.InProgress: pending, services.RolledBack: failed}[outcome]
-		if got, text := judgeChange(r.adopt(plan.Changes[0], &web), &web); got != want {
-			t.Errorf("%s: got verdict %d (%s), want %d", outcome, got, text, want)
-		}
-	}
-}
-
 func TestRollbackText(t *testing.T) {
 	for target, want := range map[uint64]string{1: "shop back from release 3 to release 1", 3: "all services of shop back to release 3"} {
 		if got := rollbackText(&services.Plan{Project: "shop", Release: target, Replaces: &services.Release{Number: 3}}); got != want {
@@ -261,52 +129,20 @@ func TestRollbackText(t *testing.T) {
 	}
 }
 
-// TestProgressPrintsEachFailureOnce also checks that a service that keeps crashing does not count as progress.
+// TestProgressPrintsEachFailureOnce also checks that a repeated line does not count as a change.
 func TestProgressPrintsEachFailureOnce(t *testing.T) {
 	var out strings.Builder
 	op := &cmdutil.Operator{Progress: func(format string, args ...any) { fmt.Fprintf(&out, format+"\n", args...) }}
-	r := newRollout(cmdutil.Deps{}, op, nil)
+	r := newRollout(cmdutil.Deps{}, op, &services.Plan{})
 	for round := range 2 {
 		r.changed = time.Time{}
 		r.show("web", "running", false /* failure */)
-		for _, message := range []string{"exit 1; again in 2s", "exit 1; again in 1s"} {
-			r.show("web", steadyMessage(&services.Service{Message: message, Reason: reasons.Retrying, Detail: "exit 1"}), true /* failure */)
-		}
+		r.show("web", "exit 1; trying again", true /* failure */)
 		if progressed := !r.changed.IsZero(); progressed != (round == 0) {
 			t.Errorf("round %d: got progress %t", round, progressed)
 		}
 	}
 	if want := "web: running\nweb: exit 1; trying again\nweb: running\n"; out.String() != want {
 		t.Errorf("got\n%swant\n%s", &out, want)
-	}
-}
-
-func TestRebalanceThatFindsNoRoomFails(t *testing.T) {
-	r := newRollout(cmdutil.Deps{}, nil, nil)
-	for _, step := range []struct {
-		task services.Task
-		want verdict
-	}{
-		{services.Task{ID: "old", Ready: true, Moving: true}, pending},
-		{services.Task{ID: "old", Ready: true}, failed},
-		{services.Task{ID: "new", Ready: true}, succeeded},
-	} {
-		if got, text := r.judgeMoves(&services.Service{Tasks: []services.Task{step.task}}, succeeded, ""); got != step.want {
-			t.Errorf("%+v: got verdict %d (%s), want %d", step.task, got, text, step.want)
-		}
-	}
-}
-
-// TestClosedPortEndsTheWait checks that a command does not wait for a port that the rollout has not waited for.
-func TestClosedPortEndsTheWait(t *testing.T) {
-	for reason, want := range map[reasons.Code]verdict{reasons.ListensElsewhere: succeeded, reasons.Retrying: pending} {
-		s := &services.Service{State: services.Degraded, Reason: reason, Rollout: &services.Rollout{Version: 2, Outcome: services.Succeeded}}
-		if got, text := judgeChange(services.Change{Action: services.Update, Version: 2}, s); got != want {
-			t.Errorf("%s: got verdict %d (%s), want %d", reason, got, text, want)
-		}
-		s.Desired = 1
-		if s.OnlyClosedPort() { // The closed port of a host name keeps its replica from being ready.
-			t.Errorf("%s: a service without a ready replica counts as well", reason)
-		}
 	}
 }

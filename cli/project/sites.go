@@ -5,40 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
-	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/sites"
 	"mezzo/internal/pause"
 )
-
-// siteCheckTime is how long it takes until the status shows that a task has closed the port of its host name. Agents check that
-// port every second. A command waits at least so long, so that it does not report success for a site that was broken when it began.
-const siteCheckTime = 2 * time.Second
-
-// hasSites reports whether a service has a host name, and should have replicas. s may be nil.
-func hasSites(s *services.Service) bool { return s != nil && len(s.Sites) > 0 && s.Desired > 0 }
-
-// servesSites reports whether the host names of a service lead to a ready replica. During a rollout, the old replicas may lack a name.
-func servesSites(s *services.Service) bool { return s.UpToDate > 0 || s.Ready > 0 && !isRolling(s) }
-
-func isRolling(s *services.Service) bool {
-	return s.Rollout != nil && s.Rollout.Outcome == services.InProgress
-}
-
-// judgeUnserved returns the verdict on a service whose host names lead to no ready replica, although nothing else keeps the command
-// from succeeding. The command waits only for a replica that is on its way. waited is the time since the submission.
-func judgeUnserved(s *services.Service, waited time.Duration) verdict {
-	isClosed := s.Reason == reasons.NotListening || s.Reason == reasons.ListensElsewhere || s.Reason == reasons.ServerError
-	isStarting := hasLiveTask(s) && !isClosed && waited < spec.DefaultDeadline.D()
-	if isRolling(s) || isStarting || waited < returnTime {
-		return pending
-	}
-	return failed
-}
-
-// stillServes reports whether a removed service keeps ready tasks, as it does until another service serves its host names.
-func stillServes(s *services.Service) bool { return s.State == services.Removing && s.Ready > 0 }
 
 // certificatePatience is how long a command waits for the first certificate of a site. An order usually takes a few seconds.
 const certificatePatience = 30 * time.Second

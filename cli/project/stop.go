@@ -10,7 +10,6 @@ import (
 
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
-	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
 	"mezzo/cli/origin"
 	"mezzo/cli/task"
@@ -98,21 +97,4 @@ gets the release and the replicas that it had. A job that has succeeded does not
 		Example: `  mezzo start                    # all services of the Compose file in this directory
   mezzo start web`,
 	}, forEach(services.Start))
-}
-
-// judgeStop is judgeChange for a service that the plan stops.
-func judgeStop(s *services.Service, text string) (verdict, string) {
-	isKnown := func(t services.Task) bool {
-		return !resolve.HasEnded(t) && t.State != "TASK_UNKNOWN" && t.State != "TASK_UNREACHABLE"
-	}
-	isUnreachable := func(t services.Task) bool { return t.State == "TASK_UNREACHABLE" }
-	switch {
-	case s.State == services.Stopped:
-		return succeeded, output.StateText(s.State)
-	case s.State != services.Stopping:
-		return failed, "another request has started it again"
-	case slices.ContainsFunc(s.Tasks, isUnreachable) && !slices.ContainsFunc(s.Tasks, isKnown):
-		return failed, text
-	}
-	return pending, text
 }

@@ -245,6 +245,11 @@ func (u *upper) apply(ctx context.Context) (*services.Plan, error) {
 }
 
 func (u *upper) run(ctx context.Context) error {
+	if !u.planOnly {
+		if err := u.wait.check(ctx, u.op); err != nil {
+			return err
+		}
+	}
 	plan, err := u.apply(ctx)
 	if err != nil {
 		return err

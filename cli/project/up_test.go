@@ -46,22 +46,23 @@ func TestRecipes(t *testing.T) {
 	}
 }
 
-func TestShortTrialIsNotPrinted(t *testing.T) {
+func TestShortMonitorIsNotPrinted(t *testing.T) {
 	lines := 0
 	plan := &services.Plan{Changes: []services.Change{{Service: "web", Action: services.Create}}}
 	r := newRollout(cmdutil.Deps{}, &cmdutil.Operator{Progress: func(string, ...any) { lines++ }}, plan)
 	r.project = &services.Project{Services: []services.Service{{Name: "web", State: services.Starting, Desired: 2, Ready: 2}}}
 	for want, quiet := range []time.Duration{-time.Hour, time.Minute} {
 		r.changed = time.Now().Add(-quiet)
-		if done, _ := r.judge(t.Context()); done || lines != want {
-			t.Errorf("after %v: done is %t, with %d lines; want false, with %d", quiet, done, lines, want)
+		r.print(&services.Verdict{Changes: []services.ChangeVerdict{{Service: "web", Outcome: services.InProgress, Reason: "starting"}}})
+		if lines != want {
+			t.Errorf("after %v: got %d lines, want %d", quiet, lines, want)
 		}
 	}
 }
 
 func TestFailureIsPrintedOnceInAllStates(t *testing.T) {
 	lines := 0
-	r := newRollout(cmdutil.Deps{}, &cmdutil.Operator{Progress: func(string, ...any) { lines++ }}, nil)
+	r := newRollout(cmdutil.Deps{}, &cmdutil.Operator{Progress: func(string, ...any) { lines++ }}, &services.Plan{})
 	r.project = &services.Project{Services: []services.Service{{Name: "web", Detail: "no such image"}}}
 	r.show("web", "starting: no such image", true /* failure */)
 	r.show("web", "failing: no such image", true /* failure */)

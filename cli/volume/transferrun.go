@@ -78,14 +78,13 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 }
 
 // AwaitTransfers follows a team's active transfers that write one of the volumes, or read its snapshots, until they have ended.
-// It reports whether there were any.
-func AwaitTransfers(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, team string, volumes []string) (followed bool, err error) {
+func AwaitTransfers(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, team string, volumes []string) error {
 	var found *services.Transfers
 	if err := op.Outlast(ctx, func() (err error) {
 		found, err = op.Services().Transfers(ctx, services.Scope{Team: team}, "")
 		return err
 	}); err != nil {
-		return false, err
+		return err
 	}
 	isWanted := func(v services.TransferVolume) bool {
 		return slices.Contains(volumes, v.Name) || slices.Contains(volumes, v.Source)
@@ -95,9 +94,9 @@ func AwaitTransfers(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, t
 	})
 	r := transferRun{d: d, op: op, o: &cmdutil.Options{}}
 	if err := r.follow(ctx, found.Transfers); err != nil {
-		return true, err
+		return err
 	}
-	return len(found.Transfers) > 0, r.finish(found)
+	return r.finish(found)
 }
 
 // confirmations returns the data that a plan gives to volumes. The result is never nil.

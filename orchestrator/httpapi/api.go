@@ -38,6 +38,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		}}, true
 	case api.CommandPath:
 		return endpoint{http.MethodPost, (*handler).serveCommand}, true
+	case api.VerdictPath:
+		return endpoint{http.MethodPost, (*handler).serveVerdict}, true
 	case api.TransfersPath:
 		return endpoint{http.MethodGet, (*handler).serveTransfers}, true
 	case api.TransferStartPath:

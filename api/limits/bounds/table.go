@@ -224,6 +224,9 @@ var servicesRows = []row{
 	{text(Word), `Scope.Team Scope.Project Scope.Service Submission.Team Submission.ID Command.Verb OneOffSubmission.Team OneOffKill.Team
 		Pull.Project`},
 	{text(Name), `Command.Volume Command.Agent OneOffSubmission.ID OneOffKill.ID Prerequisite.ID Terms.Driver`},
+	{text(Word), `Wait.Team Wait.Project Awaited.Service Awaited.Action`},
+	{list(2000), `Wait.Changes`},
+	{texts(1000, Name), `Wait.Moving`},
 	{text(Word), `OneOffChange.Team QueueDefaults.Team`},
 	{text(Name), `OneOffChange.ID`},
 	{list(32), `Terms.After OneOffChange.After`},

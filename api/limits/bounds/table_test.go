@@ -39,7 +39,7 @@ var (
 	values   = []any{
 		services.SnapshotCommand{}, services.OneOffRetry{},
 		services.TransferRequest{}, services.TransferCancel{},
-		services.OneOffChange{}, services.QueueDefaults{},
+		services.OneOffChange{}, services.QueueDefaults{}, services.Wait{},
 		services.Submission{}, services.Command{}, services.OneOffSubmission{}, services.OneOffKill{}, accounts.UserChange{},
 		accounts.TeamChange{}, accounts.PasswordChange{}, accounts.RuleChange{}, accounts.Question{}, web.Login{},
 		repository.Change{}, repository.KeyRequest{}, webhooks.Addition{}, webhooks.Selection{}, sites.Upload{}, sites.Release{},

@@ -33,6 +33,7 @@ var operations = map[string][]operation{
 		{"plan", "POST /services/plan", "Find out what a submission would change", "", "services.Submission", "services.Plan", 0},
 		{"submit", "POST /services/submit", "Set the desired state of a project", "", "services.Submission", "services.Plan", 0},
 		{"command", "POST /services/command", "Scale, restart, roll back or remove services", "", "services.Command", "services.Plan", 0},
+		{"get_verdict", "POST /services/verdict", "Find out whether a change has succeeded", "", "services.Wait", "services.Verdict", 0},
 		{"list_versions", "GET /services/versions", "List the versions of one service", "Scope against", "", "services.Versions", 0},
 		{"list_releases", "GET /services/releases", "List the releases of projects", "Scope", "", "services.Releases", 0},
 		{"list_failures", "GET /services/failures", "List the last failures of services, with their output", "Scope", "", "services.Failures", 0},

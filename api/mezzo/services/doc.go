@@ -16,6 +16,7 @@ const (
 	PlanPath          = "/services/plan"           // POST Submission: Plan; changes nothing
 	SubmitPath        = "/services/submit"         // POST Submission: Plan
 	CommandPath       = "/services/command"        // POST Command: Plan
+	VerdictPath       = "/services/verdict"        // POST Wait: Verdict; changes nothing
 	VersionsPath      = "/services/versions"       // GET ?Scope with project and service: Versions
 	ReleasesPath      = "/services/releases"       // GET ?Scope: Releases
 	RunsPath          = "/services/runs"           // GET ?Scope: Runs

@@ -99,6 +99,8 @@ type Service struct {
 	StaleMounts []StaleMount `json:"stale_mounts,omitempty"`
 	// LastOutcome is that of a job's latest run that has succeeded or failed.
 	LastOutcome Outcome `json:"last_outcome,omitempty"`
+	// Interrupted is set while it has no ready replica because of a planned stop, as in the move of its volume. That is no outage.
+	Interrupted bool `json:"interrupted,omitempty"`
 	// Outage is set in the state "down".
 	Outage *Outage `json:"outage,omitempty"`
 	// CrashLoop is set while a replica keeps crashing in a version whose rollout has succeeded.

@@ -101,6 +101,7 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 	out.Ports = ShowPorts(v.Spec.Task.Ports)
 	out.StaleMounts = edits.Show(s)
 	out.LastOutcome = lastOutcome(s)
+	out.Interrupted = s.Gap.Planned && !s.Gap.Down && !s.Gap.Since.IsZero()
 	out.Outage, out.CrashLoop, out.FailedRun = rep.showOutage(s), showCrashLoop(s), showFailedRun(s)
 	for _, sl := range s.Slots {
 		if sl.Last != nil && !sl.Retired {

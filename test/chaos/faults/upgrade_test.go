@@ -60,7 +60,8 @@ func TestLastRelease(t *testing.T) {
 		u.letLead(upgraded)
 		k.findsData(u.newer, "a new leader among old masters")
 		u.letLead(first)
-		k.findsData(u.newer, "an old leader after a new one")
+		u.refusesToWait()
+		k.findsData(*older, "an old leader after a new one")
 
 		u.replaceMasters(u.newer)
 		k.findsData(*older, "new masters and old agents")
@@ -137,6 +138,16 @@ func (u *upgrade) refusesRollback(h *netns.Host, state func(*netns.Host) string)
 	h.Binary = u.newer
 	h.Start()
 	u.recovers("the refused rollback of " + h.Name)
+	u.checkProcesses()
+}
+
+// refusesToWait checks that the newer command changes nothing if the leader can't give it a verdict.
+func (u *upgrade) refusesToWait() {
+	p := u.Client.Spawn(u.commandLine(u.newer, []string{"restart", "front"})...)
+	if p.Wait() == 0 {
+		u.t.Error("the newer command has restarted a service without a verdict")
+	}
+	u.Expect("the restart", p.Output(), "runs an earlier release", "nothing has changed")
 	u.checkProcesses()
 }
 

@@ -48,6 +48,7 @@ func (p probes) addServices(c cluster) {
 	add(access.DrainAgents, api.DrainPath+"?agent=x", "")
 	add(access.DrainAgents, api.DrainProgressPath+"?agent=x", "")
 	add(access.ViewServices, api.SnapshotsPath, "")
+	add(access.ViewServices, api.VerdictPath, `{"project": "p"}`)
 	add(access.ManageServices, api.SnapshotCommandPath, `{"verb": "snapshot", "volumes": ["v"]}`)
 	add(access.UseVolumes, api.SnapshotCommandPath, `{"verb": "protect", "all": true}`)
 	add(access.DestroyVolumes, api.SnapshotCommandPath, `{"verb": "remove", "volumes": ["v"], "all": true}`)

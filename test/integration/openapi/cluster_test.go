@@ -155,6 +155,8 @@ func (c *checker) useServices(cluster *native.Cluster) views.Task {
 	task := c.awaitTask("service=web&state=running")
 	c.succeed("GET /views/task?id=" + c.awaitTask("service=once&state=ended").ID)
 	c.expect(http.StatusOK, "POST /services/command", `{"project": "shop", "service": "huge", "verb": "scale", "replicas": 2}`)
+	c.expect(http.StatusOK, "POST /services/verdict",
+		`{"project": "shop", "release": 2, "seconds": 1, "changes": [{"service": "huge", "action": "update", "version": 2}]}`)
 	for _, path := range []string{"", "/runs", "/failures", "/volumes", "/events", "/traefik", "/prometheus", "/metrics"} {
 		c.succeed("GET /services" + path + "?project=shop")
 	}

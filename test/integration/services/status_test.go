@@ -61,10 +61,10 @@ func TestStatusTellsTheTruth(t *testing.T) {
 
 		finishPull()
 
-		// This waits neither for the run of stuck nor for the rollout of nowhere, which would take ten minutes.
+		// The next release would take over the rollout of nowhere, which takes ten minutes. It does not wait for the run of stuck.
+		broken.Succeeds("mezzo down app/nowhere")
 		mended := broken.With("LISTEN=80").With("CRASH=sleep 9999").With("MONITOR=3s")
-		n.Expect("up", mended.Succeeds("mezzo up --timeout=2m"), `app/crash +healthy`, `app/web +healthy`, `app/stuck +running`)
-		mended.Succeeds("mezzo down app/nowhere")
+		n.Expect("up", mended.Succeeds("mezzo up --timeout=2m web crash stuck"), `app/crash +healthy`, `app/web +healthy`, `app/stuck +running`)
 		until(func() string { return get("/views/attention?current=true") }, `^\{"problems":\[(\{"kind":"(agent_slow|stalled)"[^\]]*)?\]`)
 	})
 }

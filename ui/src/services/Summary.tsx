@@ -75,6 +75,11 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
           {!undone && log}
         </Notice>
       )}
+      {service.crash_loop && (
+        <Notice tone="bad" title="It keeps crashing">
+          <Prose text={forTeam(capital(service.crash_loop.next), project.team)} />
+        </Notice>
+      )}
       {undone && rollout?.message && (
         <Notice
           title={`The rollout${rollout.release ? ` of release ${rollout.release}` : ""} failed, and this service ${state === "rolling_back" ? "is being" : "was"} rolled back`}

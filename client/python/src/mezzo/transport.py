@@ -23,7 +23,7 @@ MAX_LINE_BYTES = 16 << 20
 MAX_REFUSAL_BYTES = 1 << 20
 
 HEARTBEATS = {"/services/one-offs/watch", "/services/events"}
-REPEATABLE = {"/services/plan", "/services/one-offs/submit", "/services/one-offs/kill"}
+REPEATABLE = {"/services/plan", "/services/verdict", "/services/one-offs/submit", "/services/one-offs/kill"}
 
 T = TypeVar("T")
 
