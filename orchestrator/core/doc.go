@@ -18,7 +18,7 @@
 //	replicas, jobs          controllers of replicated and global services; of a project's jobs
 //	workload                what those share: dependencies, stop, start, removal
 //	rollout, relocation     the phases of an update; moves and restores of volumes
-//	status                  describes services for users
+//	status, verdict         describe services for users; say whether the changes of a plan have succeeded
 //	recovery                keeps replicas whose checks fail together; makes them wait for their dependencies after a reboot
 //	oversize                finds the services and jobs that reserve far more than they use
 //	jobsize                 learns the sizes of jobs that state none

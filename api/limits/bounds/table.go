@@ -216,6 +216,7 @@ var specRows = []row{
 	{list(256), `Secret.Parts`},
 	{text(Word), `SnapshotPolicy.Keep`},
 	{texts(64, Long), `SnapshotHook.Before SnapshotHook.After`},
+	{texts(1000, Word), `OneOff.FileServices`},
 	{keyed(16, Word), `Size.Scalars`},
 	{pairs(1000, Name, Long), `Service.Labels Task.Labels`},
 }
@@ -240,7 +241,7 @@ var servicesRows = []row{
 	{texts(5000, Line), `TransferRequest.Confirmed`},
 	{text(Word), `Origin.Host Origin.RootCommit Source.Commit`},
 	{text(Name), `Origin.Dir Origin.Path Origin.Remote`},
-	{texts(1000, Word), `Submission.Keep Submission.Only Submission.ExternalNetworks`},
+	{texts(1000, Word), `Submission.Keep Submission.Only Submission.ExternalNetworks Submission.StopFirst Command.StopFirst`},
 }
 
 var accountsRows = []row{
