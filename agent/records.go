@@ -2,10 +2,8 @@ package agent
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,7 +20,6 @@ import (
 	"mezzo/agent/sandbox/tasklog"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
-	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/services"
 	pb "mezzo/api/wire/history"
@@ -242,35 +239,6 @@ func (r *recorder) recordMissed(v *core.View) {
 				r.record(core.Ended{Framework: f.Info, Task: t})
 			}
 		}
-	}
-}
-
-// sealEarlierResults makes the results of the jobs that have succeeded under 0.3.0 available. Nothing tells whether a loss of power
-// has damaged their files, so they count as complete.
-func (r *recorder) sealEarlierResults(v *core.View) {
-	var problem error
-	seal := func(t *v1.Task, sandbox string) {
-		if t.GetState() == v1.TaskState_TASK_FINISHED {
-			problem = cmp.Or(problem, r.results.Seal(sandbox))
-		}
-	}
-	for _, f := range slices.Concat(v.Frameworks, v.Completed) { // The newest tasks have no record yet.
-		for _, t := range slices.Concat(f.Tasks, f.Completed) {
-			sandbox := t.Run.Path(r.workDir)
-			if _, err := os.Lstat(sandbox); err == nil && t.Parent == "" && labels.Value(t.Info.GetLabels(), labels.OneOff) != "" {
-				seal(t.Task, sandbox)
-			}
-		}
-	}
-	err := r.archive.Each(func(record *pb.Record) {
-		kept, err := r.results.Keep(record)
-		problem = cmp.Or(problem, err)
-		if kept {
-			seal(record.GetTask(), record.GetSandbox())
-		}
-	})
-	if err := errors.Join(problem, err, r.results.Sync()); err != nil {
-		r.log.Warn("can't seal the results of earlier jobs, so some count as gone", "err", err)
 	}
 }
 

@@ -6,7 +6,6 @@ package queue
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,18 +41,6 @@ type Entry struct {
 	UniqueName bool `json:"unique_name,omitempty"`
 	// RetryKeys lists api.OneOffRetry.Key of the latest retries of a single job, the oldest first. It is replaced, never changed in place.
 	RetryKeys []string `json:"retry_keys,omitempty"`
-}
-
-// UnmarshalJSON also converts the entries of release 0.3.0. A job that was preemptible only through its retries becomes ordinary.
-func (e *Entry) UnmarshalJSON(data []byte) error {
-	type plain Entry
-	stored := struct {
-		*plain
-		FollowsRetries bool `json:"follows_retries"`
-	}{plain: (*plain)(e)}
-	err := json.Unmarshal(data, &stored)
-	e.Preemptible = e.Preemptible && !stored.FollowsRetries
-	return err
 }
 
 // NewEntry returns the entry of a job that is submitted now. The caller sets Preemptible, and for an element Array and Index.

@@ -109,6 +109,7 @@ func (l *lab) checkShop() {
 	ann.await("mezzo exec shop/web sh -c 'echo $VERSION $MOTTO; cat /site/index.html'", "two "+motto+"\n"+page)
 	for _, host := range []string{"h1", "h2"} {
 		ann.await(onMonitor(host, "cat /data/file"), "of "+host)
+		ann.await(onMonitor(host, `printf "GET / HTTP/1.0\r\n\r\n" | nc -w 5 web 80`), page)
 	}
 	ann.do("cd ~/shop; mezzo up --same-project") // It would fail if it had a question about data.
 	ann.gets("mezzo exec shop/db cat /data/migrations", "migrated\n")
@@ -123,6 +124,7 @@ func (l *lab) checkJobs() {
 	bob := l.user("bob")
 	bob.sees("mezzo queue", `^sweep-.* 7 .*WAITING`, `^summary-.*WAITING`)
 	bob.sees("mezzo logs "+l.Jobs["good"], "^the result$")
+	bob.sees("mezzo cp "+l.Jobs["good"]+":stdout result; cat result", "the result$")
 	bob.sees("! mezzo queue wait "+l.Jobs["bad"]+" 2>&1", `\b3\b`)
 	bob.do("mezzo queue kill " + l.Jobs["gate"] + "; mezzo queue wait " + l.Jobs["summary"])
 	bob.sees("mezzo logs "+l.Jobs["sweep"]+".1", "element 1$")
