@@ -275,7 +275,7 @@ func (w *week) addPipeline() {
 	w.job(other, "plan", 1, "${OTHER}")
 	w.job(other+"export OTHER=", "deploy", 1, "${OTHER}")
 	w.job(other+"export OTHER=wrong", "deploy", 1, "--strict changes no secret")
-	w.job("sed -i 's/snapshots: 1h/snapshots: 2h/' compose.yaml", "plan", 2, "snapshots of shop_data")
+	w.job("sed -i 's/^  data:$/  data: {x-mezzo: {snapshots: 2h}}/' compose.yaml", "plan", 2, "snapshots of shop_data")
 	w.job("echo 'die \"a bug\";' >web.pl", "deploy", 1, "a bug")
 	w.visit(shop, plainVisit)
 
