@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"mezzo/api/mezzo/repository"
+	"mezzo/api/mezzo/services"
 	"mezzo/images/imagetest/apps"
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/netns"
@@ -49,8 +51,7 @@ func TestDefaultsSurviveLostMachines(t *testing.T) {
 		s.h1.in("shop").says("mezzo up", 0, "snapshot")
 		s.h1.says("mezzo agents reactivate h1", 0, "")
 		s.addRows()
-		s.await(s.h1, "mezzo volumes", map[string]int{`shop_data .* ago`: 1})
-		s.h1.says("mezzo volumes snapshot shop_data", 0, "") // the scheduled one may have begun before the rows were there
+		s.awaitDefaultSnapshot()
 
 		lost := s.database()
 		s.destroy(lost)
@@ -108,6 +109,18 @@ const psql = `mezzo exec shop/db psql -U postgres -Atqc "%s" </dev/null`
 func (s *survivors) addRows() {
 	s.h1.run(fmt.Sprintf(psql, "create table if not exists orders (n int); insert into orders select generate_series(1, 1000)"))
 	s.rows += 1000
+}
+
+// awaitDefaultSnapshot waits for the first snapshot, which nobody has asked for. On a slow machine, that snapshot is older than the rows,
+// and a command then stands in for the next hour's.
+func (s *survivors) awaitDefaultSnapshot() {
+	written := time.Now()
+	s.await(s.h1, "mezzo volumes", map[string]int{`shop_data .* ago`: 1})
+	var catalogue services.Catalogue
+	must(s.t, json.Unmarshal([]byte(s.h1.run("mezzo volumes snapshots shop_data -o json")), &catalogue))
+	if catalogue.Volumes[0].Snapshots[0].Time.Before(written) {
+		s.h1.says("mezzo volumes snapshot shop_data", 0, "")
+	}
 }
 
 // database returns the machine on which PostgreSQL runs.
