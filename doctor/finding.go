@@ -233,10 +233,11 @@ var kinds = map[string]struct{ consequence, fix string }{
 		"Do what the agent's message says. `mezzo network problems` shows whether it has helped."},
 	"volume.no_machine": {
 		"If its machine or its disk dies, the data is lost.",
-		"Start or add another machine, or set a bucket with `mezzo admin repository set`. " + fixDisposable},
+		"An admin can start or add another machine, or set a bucket with `mezzo admin repository set`. " + fixDisposable},
 	"volume.no_space": {
 		"It gets no new snapshots. If its machine dies, its recent data is lost, or all of it.",
-		"Free the disk space that the message names, add a machine, or set a bucket with `mezzo admin repository set`. " + fixSnapshot},
+		"Free the disk space that the message names. Or an admin can add a machine, or set a bucket with " +
+			"`mezzo admin repository set`. " + fixSnapshot},
 	"volume.no_freezer": {
 		"It gets no snapshots while a task writes to it. If its machine dies, its recent data is lost, or all of it.",
 		"Give its agent a cgroup freezer, as the message says. " + fixSnapshot},

@@ -24,8 +24,8 @@ func VolumeMetrics(volumes []api.Volume) (series []prom.Series) {
 		}
 		withState := maps.Clone(labels)
 		withState["state"] = cmp.Or(string(p.State), "unknown")
-		add("protection", "1, with the label state: protected, saved, pending, off, overdue, at_risk, no_machine, no_space, no_freezer or unknown",
-			withState, 1)
+		add("protection", "1, with the label state: protected, saved, pending, off, overdue, at_risk, "+
+			"no_machine, no_space, no_freezer or unknown", withState, 1)
 		var last, newer int64
 		if p.Last != nil {
 			last = max(p.Last.AsOf().Unix(), 0)
