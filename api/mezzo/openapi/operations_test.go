@@ -149,7 +149,7 @@ var operations = map[string][]operation{
 		{"test_webhook", "POST /webhooks/test", "Send a test to a webhook", "", "webhooks.Selection", "webhooks.List", 0},
 		{"adopt_webhook", "POST /webhooks/adopt", "Take over a webhook", "", "webhooks.Selection", "webhooks.List", 0},
 		{"remove_webhook", "POST /webhooks/remove", "Remove a webhook", "", "webhooks.Selection", "webhooks.List", 0},
-		{"get_replicas", "GET /log/status", "List the replicas of the masters' log", "", "", "[]main.replicaStatus", 0},
+		{"get_replicas", "GET /log/status", "List the replicas of the masters' log", "", "", "[]masterlog.ReplicaStatus", 0},
 		{"change_voters", "POST /log/members", "Add or remove one voter of the masters' log", "add remove", "", "", 0},
 		{"plan_machine_removal", "GET /machines/removal", "Find out what the removal of a dead machine would remove and lose",
 			"machine! keep_master", "", "machines.Plan", 0},

@@ -34,7 +34,7 @@ type scope struct {
 
 // folders has the packages that operations_test.go names, unless they are directly below api.
 var folders = map[string]string{
-	"doctor": "doctor", "export": "orchestrator/export", "main": "cmd/mezzo", "openid": "access/openid",
+	"doctor": "doctor", "export": "orchestrator/export", "masterlog": "cli/masterlog", "openid": "access/openid",
 	"ledger": "api/limits/ledger", "routes": "api/wire/routes",
 }
 

@@ -150,7 +150,7 @@ var failingStates = []VolumeProtection{VolumeNoSpace, VolumeNoFreezer, VolumeOve
 
 // DefaultGap lists the volumes that default snapshots fail to protect for one reason.
 type DefaultGap struct {
-	Volumes []*Volume // not empty; all have the same Protection
+	Volumes []*Volume `json:"volumes"` // not empty; all have the same Protection
 }
 
 // DefaultGaps groups the failing volumes that get default snapshots and match. One cause usually hits many volumes, and needs

@@ -64,6 +64,7 @@ export interface Catalogue {
 export interface Change {
   action: Action;
   differences?: Difference[];
+  kind?: SpecKind;
   notes?: string[];
   release?: number;
   service: string;
@@ -81,10 +82,17 @@ export interface Command {
   release?: number;
   replicas?: number;
   service?: string;
+  stop_first?: string[];
   team?: string;
   verb: Verb;
   version?: number;
   volume?: string;
+}
+
+/** services.CrashLoop */
+export interface CrashLoop {
+  cause: string;
+  next: string;
 }
 
 /** services.DataChoice */
@@ -342,12 +350,13 @@ export interface Plan {
   revision: number;
   risks?: string[];
   snapshots?: Difference[];
+  stop_first?: string[];
   team: string;
   warnings?: string[];
 }
 
 /** services.PolicySource */
-export type PolicySource = "command" | "file" | "team" | "task";
+export type PolicySource = "command" | "file" | "team" | "task" | "default";
 
 /** services.Project */
 export interface Project {
@@ -378,7 +387,7 @@ export interface Protection {
 }
 
 /** services.ProtectionState */
-export type ProtectionState = "protected" | "pending" | "unprotected" | "overdue" | "at_risk";
+export type ProtectionState = "protected" | "pending" | "off" | "overdue" | "at_risk" | "saved" | "no_machine" | "no_space" | "no_freezer";
 
 /** services.QuestionKind */
 export type QuestionKind = "starts_empty" | "leaves_data" | "needs_move" | "second_writer" | "former_name" | "lacks_migration";
@@ -461,12 +470,14 @@ export interface Run {
 /** services.Service */
 export interface Service {
   anonymous_volumes?: AnonymousVolume[];
+  crash_loop?: CrashLoop;
   desired: number;
   detail?: string;
   digest?: string;
   failed_run?: FailedRun;
   failing?: number;
   image: string;
+  interrupted?: boolean;
   last_outcome?: Outcome;
   message?: string;
   mode: string;
@@ -513,9 +524,12 @@ export type SizeSource = "default" | "guessed" | "learned" | "raised" | "reduced
 export interface Snapshot {
   alias?: string;
   bytes: number;
+  confirmed?: string;
   data?: VolumesIdentity;
+  default?: boolean;
   discarded?: boolean;
   error?: string;
+  expires?: string;
   files: number;
   fork?: VolumesFork;
   former?: boolean;
@@ -532,6 +546,7 @@ export interface Snapshot {
   state: SnapshotState;
   store: VolumesStore;
   time: string;
+  unchanged?: boolean;
   unproven?: boolean;
   unreachable?: boolean;
   unreadable?: boolean;
@@ -672,7 +687,7 @@ export interface SpecAutoscale {
 }
 
 /** spec.Condition */
-export type SpecCondition = "any" | "on-failure" | "none";
+export type SpecCondition = "any" | "on-failure" | "on-interruption" | "none";
 
 /** spec.Constraint */
 export interface SpecConstraint {
@@ -734,6 +749,9 @@ export interface SpecJob {
   time_zone?: string;
   timeout?: SpecDuration;
 }
+
+/** spec.Kind */
+export type SpecKind = "server" | "migration" | "command" | "cron job";
 
 /** spec.Missed */
 export type SpecMissed = "run-once" | "skip";
@@ -956,7 +974,7 @@ export interface SpecVariable {
 }
 
 /** volumes.Failure */
-export type VolumesFailure = "unreachable" | "full" | "wrong_key" | "damaged" | "missing" | "long_pause" | "hook" | "in_use" | "outdated" | "other";
+export type VolumesFailure = "unreachable" | "full" | "no_staging" | "no_freezer" | "wrong_key" | "damaged" | "missing" | "long_pause" | "hook" | "in_use" | "outdated" | "other";
 
 /** volumes.Fork */
 export interface VolumesFork {

@@ -241,6 +241,7 @@ export type ProblemKind =
   | "memory_kill"
   | "service"
   | "volume"
+  | "backup"
   | "access"
   | "waiting"
   | "agent_slow"
@@ -828,11 +829,11 @@ export interface Volume {
   protection: VolumeProtection;
   /** Advice explains each Protection but VolumeProtected, and names the fix. */
   advice?: string;
-  /** Waived is set if a user has switched the volume's snapshots off, so that nothing warns of it. */
-  waived?: boolean;
+  /** ByDefault is set if nobody has given it a policy, so that it gets default snapshots. */
+  by_default?: boolean;
   /** of its snapshots, such as "every 1h, keep 24h,7d" */
   schedule?: string;
-  /** Snapshot is the time of its last good snapshot, and Store is the host or the bucket that has it. */
+  /** Snapshot is the time up to which its last good snapshot has its data, and Store is the host or the bucket that has it. */
   snapshot?: string;
   store?: string;
   /** why the latest work on its snapshots has failed */
@@ -885,11 +886,15 @@ export interface VolumeClaim {
 export type VolumeProtection =
   | "protected"
   | "pending"
-  | "unprotected"
+  | "off"
   | "overdue"
   | "own_machine"
   | "at_risk"
-  | "unknown";
+  | "unknown"
+  | "saved"
+  | "no_machine"
+  | "no_space"
+  | "no_freezer";
 
 /** CopyKind says why no service gets a copy of a volume. */
 export type CopyKind =
@@ -916,6 +921,12 @@ export interface OldCopy {
   newer?: boolean;
   /** StoredName is the name on its agent's disk. It is only set if its volume has been renamed. */
   stored_name?: string;
+}
+
+/** DefaultGap lists the volumes that default snapshots fail to protect for one reason. */
+export interface DefaultGap {
+  /** not empty; all have the same Protection */
+  volumes: Volume[];
 }
 
 /** Update is one line of GET /views/watch: the whole new answer to one of the watched requests. A line without

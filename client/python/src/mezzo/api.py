@@ -553,6 +553,24 @@ class MachinesRemoval(TypedDict):
     volumes: NotRequired[list[ViewsVolume] | None]
 
 
+class MasterlogReplicaStatus(TypedDict):
+    """ReplicaStatus is what `mezzo admin replog status` shows for a replica."""
+
+    addr: str
+    begin: int
+    disk_bytes: int
+    end: int
+    ensemble: NotRequired[str]
+    learners: NotRequired[list[str]]
+    member: NotRequired[str]
+    problem: NotRequired[str]
+    promised: int
+    quorum: NotRequired[int]
+    release: NotRequired[str]
+    role: str
+    voters: NotRequired[list[str]]
+
+
 class OpenidClient(TypedDict):
     """Client holds the public settings that a program needs to get an ID token that the masters accept."""
 
@@ -577,24 +595,6 @@ class RefusalProblem(TypedDict):
     service: NotRequired[str]
 
 
-class ReplicaStatus(TypedDict):
-    """replicaStatus is what `mezzo admin replog status` shows for a replica."""
-
-    addr: str
-    begin: int
-    disk_bytes: int
-    end: int
-    ensemble: NotRequired[str]
-    learners: NotRequired[list[str]]
-    member: NotRequired[str]
-    problem: NotRequired[str]
-    promised: int
-    quorum: NotRequired[int]
-    release: NotRequired[str]
-    role: str
-    voters: NotRequired[list[str]]
-
-
 class RepositoryBackup(TypedDict):
     """Backup describes one stored backup of the masters. It was read back and checked."""
 
@@ -607,11 +607,13 @@ class RepositoryBackup(TypedDict):
 class RepositoryBackups(TypedDict):
     """Backups describes the scheduled backups of the masters."""
 
+    default: NotRequired[bool]
     error: NotRequired[str]
     every_seconds: NotRequired[int]
     failed: NotRequired[str]
     keep: NotRequired[int]
     stored: NotRequired[list[RepositoryBackup]]
+    waiting: NotRequired[str]
 
 
 class RepositoryBucket(TypedDict):
@@ -679,6 +681,7 @@ class RepositoryStatus(TypedDict):
     bucket: NotRequired[RepositoryBucket]
     earlier: NotRequired[list[RepositoryBucket]]
     keys: NotRequired[list[RepositoryKeyStatus]]
+    local: NotRequired[bool]
     warnings: NotRequired[list[RepositoryWarning]]
 
 
@@ -686,7 +689,7 @@ class RepositoryWarning(TypedDict):
     """Warning describes a risk for the cluster's data."""
 
     fix: str
-    kind: Literal["key", "backup"]
+    kind: Literal["key", "backup", "one_machine"]
     message: str
 
 
@@ -852,6 +855,14 @@ class ServicesArrayStatus(TypedDict):
     succeeded: int
 
 
+class ServicesAwaited(TypedDict):
+    """Awaited has the fields of a Change that its verdict depends on."""
+
+    action: ServicesAction
+    service: str
+    version: NotRequired[int]
+
+
 class ServicesCatalogue(TypedDict):
     """Catalogue has the snapshots of a team."""
 
@@ -868,10 +879,19 @@ class ServicesChange(TypedDict):
 
     action: ServicesAction
     differences: NotRequired[list[ServicesDifference]]
+    kind: NotRequired[SpecKind]
     notes: NotRequired[list[str]]
     release: NotRequired[int]
     service: str
     version: NotRequired[int]
+
+
+class ServicesChangeVerdict(TypedDict):
+    """ChangeVerdict is the part of a Verdict for one service or job."""
+
+    outcome: ServicesOutcome
+    reason: str
+    service: str
 
 
 class ServicesCommand(TypedDict):
@@ -886,6 +906,7 @@ class ServicesCommand(TypedDict):
     release: NotRequired[int]
     replicas: NotRequired[int]
     service: NotRequired[str]
+    stop_first: NotRequired[list[str]]
     team: NotRequired[str]
     verb: ServicesVerb
     version: NotRequired[int]
@@ -893,6 +914,13 @@ class ServicesCommand(TypedDict):
 
 
 ServicesCopyKind: TypeAlias = 'Literal["replaced", "deleted", "unclaimed"]'
+
+
+class ServicesCrashLoop(TypedDict):
+    """CrashLoop says how the tasks of a service keep ending. Like an Outage, it quotes nothing that a task has printed."""
+
+    cause: str
+    next: str
 
 
 class ServicesDataChoice(TypedDict):
@@ -1346,11 +1374,12 @@ class ServicesPlan(TypedDict):
     revision: int
     risks: NotRequired[list[str]]
     snapshots: NotRequired[list[ServicesDifference]]
+    stop_first: NotRequired[list[str]]
     team: str
     warnings: NotRequired[list[str]]
 
 
-ServicesPolicySource: TypeAlias = 'Literal["command", "file", "team", "task"]'
+ServicesPolicySource: TypeAlias = 'Literal["command", "file", "team", "task", "default"]'
 
 
 class ServicesPrerequisite(TypedDict):
@@ -1390,7 +1419,7 @@ class ServicesProtection(TypedDict):
     state: ServicesProtectionState
 
 
-ServicesProtectionState: TypeAlias = 'Literal["protected", "pending", "unprotected", "overdue", "at_risk"]'
+ServicesProtectionState: TypeAlias = 'Literal["protected", "pending", "off", "overdue", "at_risk", "saved", "no_machine", "no_space", "no_freezer"]'
 
 
 class ServicesPull(TypedDict):
@@ -1522,12 +1551,14 @@ class ServicesService(TypedDict):
     """Service is the state of one service or job."""
 
     anonymous_volumes: NotRequired[list[ServicesAnonymousVolume]]
+    crash_loop: NotRequired[ServicesCrashLoop]
     desired: int
     detail: NotRequired[str]
     digest: NotRequired[str]
     failed_run: NotRequired[ServicesFailedRun]
     failing: NotRequired[int]
     image: str
+    interrupted: NotRequired[bool]
     last_outcome: NotRequired[ServicesOutcome]
     message: NotRequired[str]
     mode: str
@@ -1576,9 +1607,12 @@ class ServicesSnapshot(TypedDict):
 
     alias: NotRequired[str]
     bytes: int
+    confirmed: NotRequired[str]
     data: NotRequired[VolumesIdentity]
+    default: NotRequired[bool]
     discarded: NotRequired[bool]
     error: NotRequired[str]
+    expires: NotRequired[str]
     files: int
     fork: NotRequired[VolumesFork]
     former: NotRequired[bool]
@@ -1595,6 +1629,7 @@ class ServicesSnapshot(TypedDict):
     state: ServicesSnapshotState
     store: VolumesStore
     time: str
+    unchanged: NotRequired[bool]
     unproven: NotRequired[bool]
     unreachable: NotRequired[bool]
     unreadable: NotRequired[bool]
@@ -1673,6 +1708,7 @@ class ServicesSubmission(TypedDict):
     project: SpecProject
     prune: NotRequired[bool]
     source: NotRequired[ServicesSource]
+    stop_first: NotRequired[list[str]]
     team: NotRequired[str]
 
 
@@ -1791,6 +1827,17 @@ class ServicesTransfers(TypedDict):
 ServicesVerb: TypeAlias = 'Literal["scale", "restart", "retry", "rebalance", "rollback", "stop", "start", "down", "run", "remove_volume", "purge_volume", "use_volume", "pin_volume", "unpin_volume"]'
 
 
+class ServicesVerdict(TypedDict):
+    """Verdict is the answer to a Wait."""
+
+    changes: NotRequired[list[ServicesChangeVerdict] | None]
+    failure: NotRequired[ServicesReleaseFailure]
+    moving: NotRequired[list[str]]
+    outcome: ServicesOutcome
+    project: NotRequired[ServicesProject]
+    reason: NotRequired[list[str]]
+
+
 class ServicesVersion(TypedDict):
     """Version is one description of a service."""
 
@@ -1874,6 +1921,17 @@ class ServicesVolumes(TypedDict):
     origins: NotRequired[list[ServicesOrigin]]
     unknown_teams: NotRequired[list[str]]
     volumes: NotRequired[list[ServicesVolume] | None]
+
+
+class ServicesWait(TypedDict):
+    """Wait asks the leader how far the changes of a plan have got. A client repeats it until the Verdict has a result."""
+
+    changes: NotRequired[list[ServicesAwaited] | None]
+    moving: NotRequired[list[str]]
+    project: str
+    release: NotRequired[int]
+    seconds: float
+    team: NotRequired[str]
 
 
 class SitesAuthority(TypedDict):
@@ -1985,7 +2043,7 @@ class SpecAutoscale(TypedDict):
     min: int
 
 
-SpecCondition: TypeAlias = 'Literal["any", "on-failure", "none"]'
+SpecCondition: TypeAlias = 'Literal["any", "on-failure", "on-interruption", "none"]'
 
 
 class SpecConstraint(TypedDict):
@@ -2056,6 +2114,9 @@ class SpecJob(TypedDict):
     timeout: NotRequired[SpecDuration]
 
 
+SpecKind: TypeAlias = 'Literal["server", "migration", "command", "cron job"]'
+
+
 SpecMissed: TypeAlias = 'Literal["run-once", "skip"]'
 
 
@@ -2089,6 +2150,7 @@ class SpecOneOff(TypedDict):
     """OneOff is a task that runs once. Only the terms of its submission can repeat it."""
 
     aliases: NotRequired[list[str]]
+    file_services: NotRequired[list[str]]
     name: str
     networks: NotRequired[list[str]]
     placement: NotRequired[SpecPlacement]
@@ -2809,7 +2871,7 @@ class ViewsProblem(TypedDict):
     title: str
 
 
-ViewsProblemKind: TypeAlias = 'Literal["paused", "down", "master", "agent_away", "agent_sick", "reverted_disk", "stuck_shim", "dead_shim", "crash_loop", "memory_kill", "service", "volume", "access", "waiting", "agent_slow", "stalled", "unhealthy", "throttled", "failed"]'
+ViewsProblemKind: TypeAlias = 'Literal["paused", "down", "master", "agent_away", "agent_sick", "reverted_disk", "stuck_shim", "dead_shim", "crash_loop", "memory_kill", "service", "volume", "backup", "access", "waiting", "agent_slow", "stalled", "unhealthy", "throttled", "failed"]'
 
 
 class ViewsQuota(TypedDict):
@@ -3137,6 +3199,7 @@ class ViewsVolume(TypedDict):
     advice: NotRequired[str]
     agent: NotRequired[str]
     aliases: NotRequired[list[str]]
+    by_default: NotRequired[bool]
     claims: NotRequired[list[ViewsVolumeClaim]]
     copy: NotRequired[ViewsOldCopy]
     data: NotRequired[ViewsVolumeData]
@@ -3164,7 +3227,6 @@ class ViewsVolume(TypedDict):
     unmanaged: NotRequired[bool]
     used_by: list[ViewsRef]
     used_bytes: NotRequired[float]
-    waived: NotRequired[bool]
     writers: NotRequired[list[str]]
 
 
@@ -3198,13 +3260,13 @@ class ViewsVolumeList(TypedDict):
     total: int
 
 
-ViewsVolumeProtection: TypeAlias = 'Literal["protected", "pending", "unprotected", "overdue", "own_machine", "at_risk", "unknown"]'
+ViewsVolumeProtection: TypeAlias = 'Literal["protected", "pending", "off", "overdue", "own_machine", "at_risk", "unknown", "saved", "no_machine", "no_space", "no_freezer"]'
 
 
 ViewsVolumeState: TypeAlias = 'Literal["in_use", "unused", "lost", "deleted", "unclaimed"]'
 
 
-VolumesFailure: TypeAlias = 'Literal["unreachable", "full", "wrong_key", "damaged", "missing", "long_pause", "hook", "in_use", "outdated", "other"]'
+VolumesFailure: TypeAlias = 'Literal["unreachable", "full", "no_staging", "no_freezer", "wrong_key", "damaged", "missing", "long_pause", "hook", "in_use", "outdated", "other"]'
 
 
 VolumesFork = TypedDict("VolumesFork", {
@@ -3260,7 +3322,6 @@ class WebLogEvent(TypedDict):
     gap: NotRequired[bool]
     live: NotRequired[bool]
     lost: NotRequired[str]
-    ordered: NotRequired[bool]
     removed: NotRequired[bool]
     skipped: NotRequired[bool]
     status: NotRequired[int]
@@ -3448,10 +3509,10 @@ class Operations:
         request = Request("POST", "/log/members", query={"add": add, "remove": remove})
         self.transport.read(request)
 
-    def get_replicas(self) -> list[ReplicaStatus]:
+    def get_replicas(self) -> list[MasterlogReplicaStatus]:
         """List the replicas of the masters' log."""
         request = Request("GET", "/log/status")
-        return cast('list[ReplicaStatus]', self.transport.json(request))
+        return cast('list[MasterlogReplicaStatus]', self.transport.json(request))
 
     def login(self) -> AccountsToken:
         """Exchange a secret or a certificate for a token."""
@@ -3697,6 +3758,11 @@ class Operations:
         """Move or restore volumes, or recover a lost machine."""
         request = Request("POST", "/services/transfers/start", body=body)
         return cast('ServicesTransfers', self.transport.json(request))
+
+    def get_verdict(self, body: ServicesWait) -> ServicesVerdict:
+        """Find out whether a change has succeeded."""
+        request = Request("POST", "/services/verdict", body=body)
+        return cast('ServicesVerdict', self.transport.json(request))
 
     def list_versions(self, *, team: str | None = None, project: str | None = None, service: str | None = None, against: int | None = None) -> ServicesVersions:
         """List the versions of one service."""
