@@ -121,6 +121,8 @@ func submit(w *world, s *spec.Service, a arguments) {
 	sub := w.user.seal(p, a)
 	sub.Data.Leave, sub.Data.Rerun = true, true // A job with a volume counts as a migration, and a restore may have undone its work.
 	w.user.change(s.Name, "", sub.Project.Services[0].Clone(), func(c *core.Core) error {
+		plan, _, _ := c.Plan(sub) // Submit repeats any refusal.
+		sub.StopFirst = plan.StopFirst
 		_, err := c.Submit(w.nowOf(c), sub, author)
 		return err
 	})
