@@ -33,7 +33,9 @@ func (c *Change) newMounts(after *state.Claims) []spec.Mount {
 	if !c.isNew(after.Service) {
 		had = c.Store.ClaimsOfService(after.Project, after.Service).Mounts
 	}
-	return slices.DeleteFunc(slices.Clone(after.Mounts), func(m spec.Mount) bool { return c.storageOf(after, m) == "" || slices.Contains(had, m) })
+	return slices.DeleteFunc(slices.Clone(after.Mounts), func(m spec.Mount) bool {
+		return c.storageOf(after, m) == "" || slices.Contains(had, m)
+	})
 }
 
 // storageOf returns the own name of the volume to which a mount lets the first replica write, or else the host path or the share.

@@ -21,9 +21,9 @@ import (
 // pass is the state of one walk over the slots of a service.
 type pass struct {
 	*state.Service
-	placer   *placement.Placer
-	recovery recovery.Survey
-	names    handover.Handover
+	placer   *placement.Placer // that of the team
+	recovery recovery.Survey   // decides which replicas wait for their dependencies
+	names    handover.Handover // the host names that old tasks must keep serving
 
 	sizes    map[*state.Version]sizing.Size // of the next task
 	staying  map[*state.Node]int            // the tasks that stay on each agent; only counted with MaxPerAgent
