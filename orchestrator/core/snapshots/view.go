@@ -172,7 +172,9 @@ func (c *Controller) Protection(name string) api.Protection {
 	p.Damaged = len(cat.all(func(e *entry) bool { return e.State == api.Damaged }))
 	t := cat.Trouble
 	for _, r := range cat.Repositories {
-		if t.Count == 0 && len(cat.in(r)) > 0 {
+		// A drain does not wait for default snapshots, so a machine that is gone for good may have some.
+		matters := func(e *entry) bool { return !e.Default || c.reachable(r.Store) }
+		if t.Count == 0 && slices.ContainsFunc(cat.in(r), matters) {
 			t = r.Trouble
 		}
 	}
