@@ -4,13 +4,14 @@ package frozen
 // never change.
 
 const (
-	passphrase    = "the passphrase of the backup"
-	apiKey        = "a secret of the team"
-	dbPassword    = "a-secret-of-the-project"
-	motto         = "a variable of the project"
-	webhookPath   = "/hooks/a-secret-address"
-	page          = "an uploaded page"
-	repositoryKey = "5f3c1a9e7b2d4c6f8a0e1d3b5c7f9a2e4d6b8c0f1a3e5d7b9c2f4a6e8d0b1c3f"
+	passphrase     = "the passphrase of the backup"
+	apiKey         = "a secret of the team"
+	dbPassword     = "a-secret-of-the-project"
+	motto          = "a variable of the project"
+	webhookPath    = "/hooks/a-secret-address"
+	page           = "an uploaded page"
+	repositoryKey  = "5f3c1a9e7b2d4c6f8a0e1d3b5c7f9a2e4d6b8c0f1a3e5d7b9c2f4a6e8d0b1c3f"
+	keyFingerprint = "29a53ae941b9"
 )
 
 func password(user string) string { return "the-password-of-" + user }

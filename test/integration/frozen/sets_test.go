@@ -167,7 +167,7 @@ func (l *lab) checkBackup() {
 		h.StepClock(20 * 365 * 24 * time.Hour)
 	}
 	l.h2.Sh("echo " + repositoryKey + " >" + root + "/key")
-	scheduled, _, _ := strings.Cut(l.h2.Sh("ls "+agentDir+"/repositories/masters/*.backup.f"), "\n")
+	scheduled := strings.TrimSpace(l.h2.Sh("ls " + agentDir + "/repositories/masters/*.backup.f | tail -n 1"))
 	l.h2.Run(l.Binary, "admin", "backup", "verify", scheduled, "--passphrase-file="+root+"/key")
 	h3.Sh("printf '" + passphrase + "' >" + root + "/passphrase")
 	h3.Run(l.Binary, "admin", "backup", "restore", l.copy(h3, "masters.backup"), "--passphrase-file="+root+"/passphrase",

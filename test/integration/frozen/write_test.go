@@ -197,7 +197,7 @@ func (l *lab) submitJobs() {
 // freeze stops the daemons, kills the tasks, and saves the files. It leaves out the agents' containerd, which has the image, and
 // their ballast, which is random bytes.
 func (l *lab) freeze() {
-	l.user("adm").await(l.spell("mezzo admin repository show"), ".backup")
+	l.user("adm").await(l.spell("mezzo admin repository show | grep '"+keyFingerprint+".* h2:'"), ".backup")
 	for _, p := range l.daemons {
 		p.Signal(syscall.SIGTERM)
 		p.Wait()
