@@ -1,8 +1,8 @@
 package repository
 
-// This file stores the backups of the masters that schedule.go asks for. Each is one file, encrypted with the cluster's key as the passphrase
-// of age, so `mezzo admin backup restore` reads it as it is. The masters delete only files that they have a record of. So a new, empty
-// cluster with the same bucket never displaces the backups of a lost one.
+// This file stores the backups of the masters that schedule.go asks for. Each is one file, encrypted with the cluster's key as the
+// passphrase of age, so `mezzo admin backup restore` reads it as it is. The masters delete only files that they have a record of. So a
+// new, empty cluster with the same bucket never displaces the backups of a lost one.
 
 import (
 	"bytes"

@@ -121,7 +121,6 @@ type watch struct {
 // look brings w up to date.
 func (s *Server) look(w *watch, all *settings, now time.Time) {
 	x := s.survey(all)
-	s.seen.Store(&x)
 	if x.candidates > w.candidates { // the new agent may have the space that the others lack
 		w.failures = 0
 	}
@@ -131,6 +130,10 @@ func (s *Server) look(w *watch, all *settings, now time.Time) {
 	} else if w.missed.IsZero() {
 		w.missed = now
 	}
+	if x.away && now.Sub(w.missed) < patience { // a restart of that agent, or an election, needs no attention
+		x.obstacle = ""
+	}
+	s.seen.Store(&x)
 	good := all.good()
 	w.changed = all.every() > 0 && len(good) > 0 && good[0].Digest != s.digest(all)
 }

@@ -113,6 +113,18 @@ func TestEarlyBackups(t *testing.T) {
 	expect(at(6), 0, "bc")
 }
 
+// TestLostAgentNeedsAttention checks that the only other machine may restart, but not stay away.
+func TestLostAgentNeedsAttention(t *testing.T) {
+	s, w := &Server{deps: Deps{Masters: &testCluster{agents: []Agent{besideMaster}}}}, &watch{}
+	all := &settings{Backups: []backup{{Store: elsewhere.Store, Taken: noon, Bytes: 1}}}
+	for i, now := range []time.Time{noon, noon.Add(patience)} {
+		s.look(w, all, now)
+		if got := all.backupWarnings(now, *s.seen.Load()); len(got) != i {
+			t.Errorf("at %v, the warnings are %v; want %d", now, got, i)
+		}
+	}
+}
+
 func TestLastBackupElsewhereStays(t *testing.T) {
 	all := settings{Schedule: api.Schedule{EverySeconds: 60, Keep: 1}, Backups: []backup{
 		{Name: "a", Bytes: 1}, {Name: "b", Bytes: 1}, {Name: "c", Bytes: 1, Exposed: true}, {Name: "d", Bytes: 1, Exposed: true},

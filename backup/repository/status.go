@@ -101,7 +101,7 @@ func (s *settings) backupWarnings(now time.Time, x situation) []api.Warning {
 	case min(now.Sub(since), now.Sub(s.Scheduled)) > 2*s.every()+time.Minute:
 		w.Message = "the backup of the masters is overdue, and " + last
 		w.Fix = "an admin can check `mezzo admin backup status`, and the leader's log"
-	case x.away:
+	case x.away && !s.isDefault(): // the default has another agent, or else an obstacle
 		w.Message = "the newest backup of the masters is on " + good[0].Store.Host + ", which does not answer"
 		w.Fix = "start that agent, or wait two minutes for the next backup, which goes to another one"
 	case len(good) > 0 && good[0].Exposed:

@@ -413,8 +413,8 @@ func printBackupStatus(op *cmdutil.Operator, o *cmdutil.Options, s backup.Status
 	if s.Paused {
 		end = "\nThe cluster is paused: services launch no task until you run `mezzo admin backup resume`.\n"
 	}
-	end += "Retention spares the snapshots from before the restore, because the backup's policies may be outdated.\n" +
-		"Check each policy with `mezzo volumes snapshots`, and confirm it with `mezzo volumes protect VOLUME`.\n"
+	end += "If you have set a policy for snapshots, the backup's may be outdated. Retention spares its snapshots from before the restore\n" +
+		"until you confirm it with `mezzo volumes protect VOLUME`.\n"
 	fmt.Fprint(op.Out, end)
 	return printLockedAccounts(op.Out, s.Accounts)
 }

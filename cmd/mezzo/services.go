@@ -32,7 +32,7 @@ const servicesPrefix = ensemble.ComponentPrefix + "services/"
 
 // servicesFeature is the orchestrator, beside a master.
 type servicesFeature struct {
-	cfg       orchestrator.Config
+	cfg       orchestrator.Config     // set by add, and by the flags
 	site      *site.Certificates      // this master's own certificates, if it has any; set before start
 	master    *master.Master          // set by attach
 	scheduler *orchestrator.Scheduler // set by start; it must be attached to the master before that runs
@@ -47,7 +47,7 @@ type servicesFeature struct {
 
 	pause func() *backupapi.Restore // returns the restore after which the cluster is paused, or nil; set by start
 
-	certificates certificatesFeature
+	certificates certificatesFeature // the certificates of sites
 }
 
 // add sets the defaults of f and registers its flags.

@@ -29,7 +29,9 @@ func start(t *testing.T, n *netns.Network) *lab {
 	c := netns.StartCluster(n, netns.Options{
 		DiskMiB: 512, MasterFlags: []string{debug}, AgentFlags: []string{debug, `--executor_environment_variables={"A":"canary-executor"}`},
 	})
-	c.Mezzo("admin", "repository", "key") // otherwise each report has repository.key
+	// The tests compare all findings, and would otherwise get repository.key, and repository.backup when they break the agents.
+	c.Mezzo("admin", "repository", "key")
+	c.Mezzo("admin", "repository", "backups", "--off")
 	return &lab{Cluster: c, t: t, bin: native.Binary(t), a1: c.Agents[0], a2: c.Agents[1], a3: c.Agents[2]}
 }
 
