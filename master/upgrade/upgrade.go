@@ -106,7 +106,8 @@ func (g *Gate) checkMaster(ctx context.Context, addr string) error {
 	defer client.CloseIdleConnections()
 	var c discovery.Cluster
 	if err := httpcall.Decode(ctx, client, scheme+addr, httpcall.Request{Path: discovery.Path, MaxBytes: discovery.MaxBytes}, &c); err != nil {
-		return fmt.Errorf("master %s does not answer (%s); start it, or let an admin remove it with `mezzo admin replog rm`", addr, errs.Text(err))
+		return fmt.Errorf("master %s does not answer (%s); start it, or let an admin remove it with `mezzo admin replog rm`",
+			addr, errs.Text(err))
 	}
 	if c.APIRevision < discovery.APIRevision {
 		return fmt.Errorf("master %s runs an earlier release", addr)

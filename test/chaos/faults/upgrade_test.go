@@ -37,7 +37,7 @@ const residentProcess = "^sleep 4242424"
 
 // TestLastRelease follows docs/operation/upgrades.md: it upgrades a busy cluster that an older mezzo has created, one
 // machine at a time, and checks that the older mezzo then refuses the state. No step may end a task.
-// In each phase, each kind of volume keeps its data.
+// In each phase, each kind of volume keeps its data. A rollout is in progress throughout, and no service changes its restart policy.
 func TestLastRelease(t *testing.T) {
 	if *older == "" {
 		t.Skip("needs an older mezzo: run `make upgrade`")
@@ -52,6 +52,7 @@ func TestLastRelease(t *testing.T) {
 		u.addData(*older)
 		ids := k.awaitIDs()
 		k.run(*older, "volumes", "rm", "spare")
+		r := startRolling(u)
 
 		// Both releases lead in turn, and each reads what the other has written.
 		first := u.Leader()
@@ -68,9 +69,15 @@ func TestLastRelease(t *testing.T) {
 		u.replace(u.newer, u.Agents[0])
 		k.move(u.newer, u.Agents[0])
 		k.move(u.newer, u.Agents[1])
+		if u.isRaised() {
+			t.Error("the cluster's release was raised while agents run the older one")
+		}
 		for _, a := range u.Agents[1:] {
 			u.replace(u.newer, a)
 		}
+		u.Until("the cluster's release is raised", u.isRaised)
+		r.finish()
+		r.keepsPolicies()
 		u.addResidents(u.newer, "second")
 		k.findsData(u.newer, "the new release")
 
@@ -90,6 +97,11 @@ func TestLastRelease(t *testing.T) {
 		u.finish()
 		u.checkNoTaskWasEnded()
 	})
+}
+
+// isRaised reports whether a leader has stored that the cluster is at the newer release.
+func (u *upgrade) isRaised() bool {
+	return slices.ContainsFunc(u.Masters, func(m *netns.Host) bool { return strings.Contains(m.Log(), "all masters and agents are upgraded") })
 }
 
 // replaceMasters replaces the followers, and then the leader.
