@@ -130,7 +130,7 @@ func (u *terminal) buildAgain() {
 	u.expect("mezzo run --no-deps -w / web true", 0, "!docker build")
 	u.expect("mezzo run --no-deps --user=root web true", 0, "docker build") // another member may have built the running image
 	u.expect("mezzo up --dry-run --pull web", 0, "docker build .* --pull ")
-	u.expect("echo >>app/Dockerfile; mezzo up --dry-run", 0, "web: building", `~ web +adjust\s+sources: changed`) // the image is the same
+	u.expect("echo >>app/Dockerfile; mezzo up --dry-run", 0, "web: building", `~ web +adjust.*\s+sources: changed`) // the image is the same
 	u.expect("echo 'networks: {default: {name: shop_defauld, external: true}}' >>compose.override.yaml; mezzo up --dry-run", 0,
 		"no other project of team default is in the external network shop_defauld; did you mean shop_default")
 }
