@@ -74,8 +74,8 @@ func TestBetweenProxies(t *testing.T) {
 			place := fmt.Sprintf(`deploy: {update_config: {monitor: 1ms}, placement: {constraints: ["node.hostname == %s"]}}`, c.Agents[0].Name)
 			n.Write("shop.yaml", fmt.Sprintf(`name: shop
 services:
-  web: {image: "%[1]s", command: /app, volumes: ["./app:/app:ro"], environment: {GREETING: web}, %[2]s}
-  api: {image: "%[1]s", command: /app, volumes: ["./app:/app:ro"], environment: {GREETING: api}, %[2]s}
+  web: {image: "%[1]s", command: /app, restart: always, volumes: ["./app:/app:ro"], environment: {GREETING: web}, %[2]s}
+  api: {image: "%[1]s", command: /app, restart: always, volumes: ["./app:/app:ro"], environment: {GREETING: api}, %[2]s}
   caddy:
     {image: "%[1]s", command: /host/usr/bin/caddy run --config /Caddyfile, x-mezzo: {https: "%[3]s:8080"%[4]s}, %[2]s,
      volumes: ["./Caddyfile:/Caddyfile:ro", "/usr/bin:/host/usr/bin:ro", "/usr/lib:/lib:ro", "/usr/lib64:/lib64:ro"]}

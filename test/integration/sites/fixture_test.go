@@ -48,7 +48,7 @@ func up(n *netns.Network, project, greeting, keys string) string {
 	service, _, _ = strings.Cut(service, "/")
 	n.Write(project+".yaml", fmt.Sprintf(`name: %s
 services:
-  %s: {image: "%s", command: /app, volumes: ["./app:/app:ro"], environment: {GREETING: %s}, %s}
+  %s: {image: "%s", command: /app, restart: always, volumes: ["./app:/app:ro"], environment: {GREETING: %s}, %s}
 `, project, service, n.Busybox(), greeting, keys))
 	return "mezzo up -f " + project + ".yaml"
 }
