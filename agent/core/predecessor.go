@@ -20,7 +20,7 @@ type Predecessor struct {
 // only for earlier ones, so no two wait for each other, and a restarted agent decides the same.
 //
 // This is a fence against two writers, for the tasks that the scheduler has given up or forgotten. It decides no order: it only
-// compares the claims in the labels of the launches. orchestrator/core/order stops a replica's old task first if the claims conflict.
+// compares the claims in the labels of the launches. orchestrator/core/stopfirst stops a replica's old task first if the claims conflict.
 func predecessors(live []*taskEntry, e *taskEntry, p *launch.Plan) (all []Predecessor) {
 	if len(p.NamedVolumes) == 0 && len(p.Claims) == 0 {
 		return nil

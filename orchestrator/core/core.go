@@ -9,19 +9,19 @@ import (
 	"mezzo/orchestrator/core/claims"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/event"
-	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/jobs"
 	"mezzo/orchestrator/core/jobsize"
 	"mezzo/orchestrator/core/lifecycle"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/release"
-	"mezzo/orchestrator/core/relocation"
 	"mezzo/orchestrator/core/replicas"
 	"mezzo/orchestrator/core/resize"
 	"mezzo/orchestrator/core/rollout"
+	"mezzo/orchestrator/core/sitehandover"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
 	"mezzo/orchestrator/core/volume"
+	"mezzo/orchestrator/core/volumemove"
 )
 
 // Core is the scheduler of one tenant. It is not safe for concurrent use.
@@ -29,14 +29,14 @@ type Core struct {
 	store    *state.Store
 	volumes  *volume.Manager
 	placer   *placement.Placer
-	mover    *relocation.Mover
+	mover    *volumemove.Mover
 	status   *status.Reporter
 	planner  *admission.Planner
 	releases *release.Keeper
 	queue    *batch.Queue
 	sizes    *jobsize.Learner
 
-	handovers handover.Watcher // the host names that move between services
+	handovers sitehandover.Watcher // the host names that move between services
 }
 
 // New returns a Core with the state of records, which are the results of all Effects.Save so far, by key.
@@ -50,7 +50,7 @@ func New(cfg state.Config, records map[string][]byte) (c *Core, err error) {
 	}
 	c.store.Resumed.Watch(func() { c.volumes.Transfers.Resume(c.store.Now, c.store.Clock) })
 	c.placer = placement.New(c.store, c.volumes)
-	if c.mover, err = relocation.New(c.store, c.volumes, c.placer, records); err != nil {
+	if c.mover, err = volumemove.New(c.store, c.volumes, c.placer, records); err != nil {
 		return nil, err
 	}
 	c.status = status.New(c.store, c.volumes, c.placer, c.mover)

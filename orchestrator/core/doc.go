@@ -17,20 +17,34 @@
 //	claims                  finds what a request would do to data, and asks
 //	replicas, jobs          controllers of replicated and global services; of a project's jobs
 //	workload                what those share: dependencies, stop, start, removal
-//	rollout, relocation     the phases of an update; moves and restores of volumes
+//	rollout, volumemove     the phases of an update; moves and restores of volumes
 //	status, verdict         describe services for users; say whether the changes of a plan have succeeded
-//	recovery                keeps replicas whose checks fail together; makes them wait for their dependencies after a reboot
+//	outage                  keeps replicas whose checks fail together; makes them wait for their dependencies after a reboot
 //	oversize                finds the services and jobs that reserve far more than they use
 //	jobsize                 learns the sizes of jobs that state none
 //	placement, lifecycle    the filters, and the choice of an agent; from status updates to the cause of a task's end
-//	handover                keeps old tasks running while their host name moves to another service
-//	order                   whether an old task stops before its replacement starts
+//	sitehandover            keeps old tasks running while their host name moves to another service
+//	stopfirst               whether an old task stops before its replacement starts
 //	volume, resize          binds data to agents; changes the size of running tasks
 //	edits                   brings the edits of a local directory to its volume
 //	proposal                a checked request
 //	state                   the model, and the store that saves it
 //	event, effect, queue    what goes in and out; the terms of one-off jobs
-//	restart, avoid, constraint, sizing, fair, gang, transfer, snapshots     rules that need no model
+//	onexit, avoid, constraint, sizing, fair, gang, transfer, snapshots     rules that need no model
+//
+// # Who replaces a task
+//
+// Only a controller does: replicas, jobs or batch. Its slot wants a new task, and it stops the old one. The other packages each
+// answer one of its questions:
+//
+//	rollout         Is it this slot's turn, and has the update failed?
+//	stopfirst       Must the old task end before the new one starts?
+//	sitehandover    Must the old task stay, because its host name has no other server yet?
+//	outage          Would a new task help, or is a dependency down?
+//	onexit          A task has ended: does another follow, and when?
+//
+// Package volumemove stops a task while its volume moves or its agent is drained, and stopfirst one whose volume another service
+// waits for. Both leave the replacement to the controller.
 //
 // # Invariants
 //

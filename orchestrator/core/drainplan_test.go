@@ -17,8 +17,8 @@ import (
 	"mezzo/api/mezzo/volumes"
 	"mezzo/internal/testenv"
 	"mezzo/orchestrator/core/dryrun"
-	"mezzo/orchestrator/core/relocation"
 	"mezzo/orchestrator/core/volume"
+	"mezzo/orchestrator/core/volumemove"
 )
 
 func init() {
@@ -191,7 +191,7 @@ func TestCostOfDrainPlan(t *testing.T) {
 			}
 		}) / float64(count)
 	}
-	if few, many := cost(relocation.MaxAutomatic), cost(4*relocation.MaxAutomatic); many > 3*few {
+	if few, many := cost(volumemove.MaxAutomatic), cost(4*volumemove.MaxAutomatic); many > 3*few {
 		t.Errorf("each of few volumes takes %.0f allocations, and each of many %.0f", few, many)
 	}
 	d := dryrun.Drain{Agents: []string{"id-a"}, Cluster: w.agentList(), Taken: map[string]resources.Quantities{}}

@@ -14,9 +14,9 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/orchestrator/core/event"
-	"mezzo/orchestrator/core/relocation"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
+	"mezzo/orchestrator/core/volumemove"
 )
 
 // These verbs add to those of playTransfer:
@@ -181,11 +181,11 @@ func TestTransfersAreLimited(t *testing.T) {
 	do("agents a b")
 	w.addUnusedVolumes(101)
 	do("drain a")
-	if n := len(w.core.Transfers("")); n != relocation.MaxAutomatic {
+	if n := len(w.core.Transfers("")); n != volumemove.MaxAutomatic {
 		t.Fatalf("the drain has started %d moves", n)
 	}
 	var err error
-	for _, v := range w.core.Volumes("")[relocation.MaxAutomatic:] {
+	for _, v := range w.core.Volumes("")[volumemove.MaxAutomatic:] {
 		_, err = w.core.StartTransfers(w.now, api.TransferRequest{Kind: api.Move, Volume: v.Name}, "ann", allowAllBut(""))
 	}
 	if n := len(w.core.Transfers("")); n != 100 || !errors.Is(err, errs.Exhausted) {

@@ -67,7 +67,7 @@ func (c *Core) UseVolume(now time.Time, cmd api.Command, at volumes.Place) (api.
 	return c.volumes.Use(now, cmd, at)
 }
 
-// StartTransfers starts the moves or restores of a request, or only plans them if that is a dry run. See relocation.Mover.Start.
+// StartTransfers starts the moves or restores of a request, or only plans them if that is a dry run. See volumemove.Mover.Start.
 func (c *Core) StartTransfers(
 	now time.Time, req api.TransferRequest, user string, allowed func(string) error, unanswered ...string,
 ) (api.Transfers, error) {

@@ -9,8 +9,8 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/orchestrator/core/event"
-	"mezzo/orchestrator/core/relocation"
 	"mezzo/orchestrator/core/volume"
+	"mezzo/orchestrator/core/volumemove"
 )
 
 // These verbs are about machines that don't return as they were.
@@ -64,7 +64,7 @@ func TestDrainMovesStoppedServicesFirst(t *testing.T) {
 	w, do := newScriptWorld(t)
 	do("agents a; up db volume=x; pass 1m; agents b; snapshot x; pass 1m")
 	a := w.machine("a")
-	for i := range relocation.MaxAutomatic + 5 {
+	for i := range volumemove.MaxAutomatic + 5 {
 		name := fmt.Sprint("unused", i)
 		a.volumes[name] = true
 		volume.Bind(w.core.store, name, a.place(), volumes.Identity{})

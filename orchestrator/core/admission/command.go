@@ -10,11 +10,11 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/avoid"
-	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/jobs"
 	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/replicas"
 	"mezzo/orchestrator/core/rollout"
+	"mezzo/orchestrator/core/sitehandover"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
 	"mezzo/orchestrator/core/transfer"
@@ -54,9 +54,9 @@ func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 	namesVersion := cmd.Verb == api.Rollback && cmd.Version != 0
 	needsOne := cmd.Verb == api.Scale || cmd.Verb == api.RunNow || namesVersion
 	switch named := pl.store.Service(cmd.Project, cmd.Service); {
-	case named != nil && named.Removed && handover.Of(named).IsPending():
+	case named != nil && named.Removed && sitehandover.Of(named).IsPending():
 		p.Refuse(errs.Conflict, named.Name, "it is removed already, but %s; to end them now, stop or remove that service",
-			handover.Of(named).Explain())
+			sitehandover.Of(named).Explain())
 	case len(all) == 0:
 		p.Refuse(errs.NotFound, "", "there is no project %.70q; `mezzo services` lists them", cmd.Project)
 	case len(selected) == 0:

@@ -6,10 +6,10 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
-	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/core/stopfirst"
 )
 
 // describeOutages tells the user which old tasks will stop first because of other services, or for lack of capacity. Call it after all
@@ -19,12 +19,12 @@ func (pl *Planner) describeOutages(p *proposal.Proposal, specs []spec.Service, a
 	for i := range specs {
 		next[specs[i].Name] = &specs[i]
 	}
-	updates := order.Updates{}
+	updates := stopfirst.Updates{}
 	for _, c := range p.Plan.Changes {
 		if own := next[c.Service]; own != nil && isRollback { // It waits for no dependency.
-			updates[c.Service] = order.Update{Next: own}
+			updates[c.Service] = stopfirst.Update{Next: own}
 		} else if own != nil && c.Action != api.Unchanged {
-			updates[c.Service] = order.Update{Next: own, Awaits: own.DependsOn}
+			updates[c.Service] = stopfirst.Update{Next: own, Awaits: own.DependsOn}
 		}
 	}
 	var forecast *placement.Forecast
@@ -61,7 +61,7 @@ func (pl *Planner) describeOutages(p *proposal.Proposal, specs []spec.Service, a
 		}
 		draft := s.Draft(own)
 		isCramped := func(t *state.Task) bool {
-			return order.Decide(t, draft, policy) == order.None && forecast.MustStopFirst(t, draft)
+			return stopfirst.Decide(t, draft, policy) == stopfirst.None && forecast.MustStopFirst(t, draft)
 		}
 		switch {
 		case !slices.ContainsFunc(old, isCramped):

@@ -11,11 +11,11 @@ import (
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/claims"
 	"mezzo/orchestrator/core/jobs"
-	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/release"
 	"mezzo/orchestrator/core/rollout"
 	"mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/core/stopfirst"
 	"mezzo/orchestrator/core/volume"
 	"mezzo/orchestrator/core/workload"
 )
@@ -202,7 +202,7 @@ func returnService(p *proposal.Proposal, way *release.Return, k *release.Kept) {
 	case remembered && s.HasRun(v, true /* asked */), k.Spec.Job != nil && k.Spec.Job.Schedule == "":
 		change.Notes = []string{"does not run again"}
 	case change.Action == api.Update:
-		change.Notes = order.Notes(s, k.Spec, s.Current.Spec.Rollback.Order)
+		change.Notes = stopfirst.Notes(s, k.Spec, s.Current.Spec.Rollback.Order)
 	}
 	if remembered && way.Why != "" && s.HasRun(v, false /* asked */) && !s.HasRun(v, true /* asked */) {
 		p.Refuse(errs.Conflict, "", "the earlier command of %s would run a second time", name)

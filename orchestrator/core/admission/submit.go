@@ -18,15 +18,15 @@ import (
 	"mezzo/orchestrator/core/claims"
 	"mezzo/orchestrator/core/edits"
 	"mezzo/orchestrator/core/jobs"
-	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/release"
-	"mezzo/orchestrator/core/relocation"
 	"mezzo/orchestrator/core/rollout"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
+	"mezzo/orchestrator/core/stopfirst"
 	"mezzo/orchestrator/core/volume"
+	"mezzo/orchestrator/core/volumemove"
 	"mezzo/orchestrator/core/workload"
 )
 
@@ -35,7 +35,7 @@ type Planner struct {
 	store    *state.Store
 	volumes  *volume.Manager
 	placer   *placement.Placer
-	mover    *relocation.Mover
+	mover    *volumemove.Mover
 	status   *status.Reporter
 	claims   claims.Planner
 	releases *release.Keeper
@@ -43,7 +43,7 @@ type Planner struct {
 
 // New returns the Planner of a team.
 func New(
-	store *state.Store, volumes *volume.Manager, placer *placement.Placer, mover *relocation.Mover, reporter *status.Reporter,
+	store *state.Store, volumes *volume.Manager, placer *placement.Placer, mover *volumemove.Mover, reporter *status.Reporter,
 	releases *release.Keeper,
 ) *Planner {
 	return &Planner{store, volumes, placer, mover, reporter, claims.Planner{Volumes: volumes, Mover: mover}, releases}
@@ -258,7 +258,7 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 			change.Notes = []string{"is no longer set aside"}
 		}
 		if slices.ContainsFunc(s.LiveTasks(), func(t *state.Task) bool { return t.Version.Hash != next.Hash() }) {
-			change.Action, change.Notes = api.Update, append(change.Notes, order.Notes(s, next, next.Update.Order)...)
+			change.Action, change.Notes = api.Update, append(change.Notes, stopfirst.Notes(s, next, next.Update.Order)...)
 		}
 	case !same:
 	case s.Stopped():
@@ -369,7 +369,7 @@ func updateNotes(s *state.Service, next *spec.Service, follows string) (notes []
 	if next.Job != nil && next.Job.Schedule == "" {
 		notes = append(notes, "runs again")
 	}
-	return append(notes, order.Notes(s, next, next.Update.Order)...)
+	return append(notes, stopfirst.Notes(s, next, next.Update.Order)...)
 }
 
 // create adds a service, or revives one whose last tasks are still stopping.

@@ -11,9 +11,9 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/gang"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/queue"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/sizing"
 	"mezzo/orchestrator/core/state"
 )
@@ -121,7 +121,7 @@ func (g ranks) stop() {
 func (g ranks) restart(restarts int) {
 	first := g.all[0]
 	if sl := first.slot(); g.Gang.Excused() {
-		if started := first.OneOff.Shown.Started; !started.IsZero() && first.Store.Now.Sub(started) >= restart.GoodRun {
+		if started := first.OneOff.Shown.Started; !started.IsZero() && first.Store.Now.Sub(started) >= onexit.GoodRun {
 			sl.Drops = 0
 		}
 		sl.BackOffLaunch()

@@ -11,8 +11,8 @@ import (
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/gang"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/queue"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -28,7 +28,7 @@ type controller interface {
 	// killed reacts to a kill that the record has just got.
 	killed()
 	// follow performs what the restart policy says about the end of the job's task.
-	follow(t *state.Task, end restart.End, message string)
+	follow(t *state.Task, end onexit.End, message string)
 	// heldBy returns what keeps a job from starting whose prerequisites are met, or "" if only room is missing.
 	heldBy() string
 	// adopted reacts to a task that a restore has found, and abandon ends a job whose task a restore has not found.
@@ -159,15 +159,15 @@ func (o *job) TaskResized(t *state.Task) {
 	o.publish()
 }
 
-func (o *job) TaskEnded(t *state.Task, end restart.End, message string) {
+func (o *job) TaskEnded(t *state.Task, end onexit.End, message string) {
 	o.countTask(t, end.Cause)
 	mayStillRun := state.IsLost(t.State) || t.IsOrphan()
 	switch {
-	case end.Cause == restart.Succeeded:
+	case end.Cause == onexit.Succeeded:
 	case mayStillRun:
-		end.Cause = restart.Unknown
-	case end.Cause == restart.Dropped: // Its agent has reported it before, so it may have run. See launchAgain.
-		end.Cause = restart.Gone
+		end.Cause = onexit.Unknown
+	case end.Cause == onexit.Dropped: // Its agent has reported it before, so it may have run. See launchAgain.
+		end.Cause = onexit.Gone
 	}
 	o.rules.follow(t, end, message)
 }

@@ -6,7 +6,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/orchestrator/core/gang"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -49,25 +49,25 @@ func (o *rank) killed() {
 }
 
 // rankEnds has what the gang learns of a rank for each action. The gang counts the retries itself.
-var rankEnds = map[restart.Action]gang.End{
-	restart.Complete: gang.Succeeded,
-	restart.GiveUp:   gang.Final,
-	restart.Retry:    gang.Failed,
-	restart.Requeue:  gang.Interrupted,
-	restart.Replace:  gang.Interrupted,
-	restart.Relaunch: gang.Unstarted,
+var rankEnds = map[onexit.Action]gang.End{
+	onexit.Complete: gang.Succeeded,
+	onexit.GiveUp:   gang.Final,
+	onexit.Retry:    gang.Failed,
+	onexit.Requeue:  gang.Interrupted,
+	onexit.Replace:  gang.Interrupted,
+	onexit.Relaunch: gang.Unstarted,
 }
 
-func (o *rank) follow(t *state.Task, end restart.End, _ string) {
+func (o *rank) follow(t *state.Task, end onexit.End, _ string) {
 	drainKills := t.Node.State == state.Draining && !t.Node.SparesJobs(o.Store.Now)
 	switch {
-	case end.Cause == restart.Succeeded, end.Cause == restart.Dropped:
+	case end.Cause == onexit.Succeeded, end.Cause == onexit.Dropped:
 	case t.DrainAnnounced || drainKills: // It may have failed because a peer beside it was drained first.
-		end.Cause = restart.Drained
-	case end.Cause == restart.Killed && t.Stopping: // No user has killed it, but its gang.
-		end.Cause = restart.Failed
+		end.Cause = onexit.Drained
+	case end.Cause == onexit.Killed && t.Stopping: // No user has killed it, but its gang.
+		end.Cause = onexit.Failed
 	}
-	how := rankEnds[restart.Gang.Decide(end, restart.Terms{RetryLeft: true}).Action]
+	how := rankEnds[onexit.Gang.Decide(end, onexit.Terms{RetryLeft: true}).Action]
 	if how == gang.Failed && t.Stopping {
 		how = gang.Stopped
 	}

@@ -8,7 +8,7 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/orchestrator/core/effect"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -48,10 +48,10 @@ func (o *single) killed() {
 	}
 }
 
-func (o *single) follow(t *state.Task, end restart.End, message string) {
+func (o *single) follow(t *state.Task, end onexit.End, message string) {
 	r := o.edit()
 	if o.Store.Paused() && t.Borrows() && end.Cause.HidesResult() { // The backup does not know how it ended, so it uses no retry.
-		end.Cause = restart.Evicted
+		end.Cause = onexit.Evicted
 	}
 	if t.NotePreemption(end.Cause) {
 		r.Shown.Preemptions++
@@ -59,21 +59,21 @@ func (o *single) follow(t *state.Task, end restart.End, message string) {
 			o.queue.editArray(a).Shown.Preemptions++
 		}
 	}
-	var terms restart.Terms // A job that was killed has neither.
+	var terms onexit.Terms // A job that was killed has neither.
 	if r.KilledBy == "" {
 		terms.RetryLeft = o.retriesUsed() < r.Entry.Retries
 		terms.Evictable = t.MayRunAgain() && !r.Attached && !r.Entry.RunsOnce() // A client or a driver sees the end.
 		terms.Repeatable = r.Entry.Retries > 0 && r.Shown.Retried < api.MaxRestarts-api.MaxRetries
 	}
-	switch restart.OneOff.Decide(end, terms).Action {
-	case restart.Relaunch:
+	switch onexit.OneOff.Decide(end, terms).Action {
+	case onexit.Relaunch:
 		o.relaunch(t, message)
-	case restart.Requeue, restart.Replace:
+	case onexit.Requeue, onexit.Replace:
 		r.Entry.Preemptions++
 		o.retry(t)
-	case restart.Retry:
+	case onexit.Retry:
 		o.retry(t)
-	case restart.Complete, restart.GiveUp:
+	case onexit.Complete, onexit.GiveUp:
 		if end.Grows {
 			message += "; the next run of it gets more memory"
 		}

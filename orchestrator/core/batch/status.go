@@ -11,7 +11,7 @@ import (
 	"mezzo/api/readable"
 	"mezzo/orchestrator/core/event"
 	"mezzo/orchestrator/core/lifecycle"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
 )
@@ -52,9 +52,9 @@ func (o *job) handleLastStatus(t *state.Task, status *v1.TaskStatus) {
 	r, writes := o.OneOff, len(t.Version.Writes) > 0
 	unknownToAgent := lifecycle.UnknownToMaster(status) || lifecycle.DroppedAtReregistration(status)
 	switch cause := lifecycle.CauseOf(t, status); {
-	case cause == restart.Dropped && !r.Arrived:
+	case cause == onexit.Dropped && !r.Arrived:
 		o.launchAgain(t, "")
-	case cause == restart.AgentFailed:
+	case cause == onexit.AgentFailed:
 		t.Slot.Drops = max(t.Slot.Drops, 1) // Even the first relaunch waits, so that the master has forgotten the task's ID by then.
 		o.launchAgain(t, readable.Cut("it could not start on "+t.Host+": "+status.GetMessage(), state.MaxLongMessageBytes))
 	case cause.NoContainer() && r.AnyNetwork && labels.ReasonOf(status) == reasons.NoClusterNetwork:
@@ -88,7 +88,7 @@ func (q *Queue) Verified(ev event.Verified) {
 	case ev.Unseen && o.WhyCannotLaunch() == "":
 		o.launchAgain(t, "the launch never reached "+t.Host)
 	default:
-		lifecycle.End(t, v1.TaskState_TASK_GONE, "it may or may not have run, so it is not launched again", restart.Gone)
+		lifecycle.End(t, v1.TaskState_TASK_GONE, "it may or may not have run, so it is not launched again", onexit.Gone)
 	}
 }
 
@@ -96,8 +96,8 @@ func (q *Queue) Verified(ev event.Verified) {
 func (o *job) launchAgain(t *state.Task, why string) {
 	t.Forget()
 	t.SetEnd(v1.TaskState_TASK_DROPPED, cmp.Or(why, "its offer was no longer valid"))
-	volume.TaskEnded(t, restart.Dropped)
-	o.rules.follow(t, restart.End{Cause: restart.Dropped}, why)
+	volume.TaskEnded(t, onexit.Dropped)
+	o.rules.follow(t, onexit.End{Cause: onexit.Dropped}, why)
 }
 
 // show reports a status of a task that has not ended, unless it only confirms the known state.

@@ -9,8 +9,8 @@ import (
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/queue"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/summary"
 )
@@ -31,13 +31,13 @@ func (o *job) countReservation(t *state.Task, until time.Time) {
 }
 
 // countTask adds a task that has ended.
-func (o *job) countTask(t *state.Task, cause restart.Cause) {
+func (o *job) countTask(t *state.Task, cause onexit.Cause) {
 	o.edit().Exited = t.Times.Ended
 	o.countReservation(t, cmp.Or(t.Times.Ended, o.Store.Now))
 	if !cause.NoContainer() || !t.Running.IsZero() {
 		o.edit().Shown.Usage.Tasks++
 	}
-	if times := t.Times; cause == restart.Succeeded && times.Setup > 0 && !times.Started.IsZero() {
+	if times := t.Times; cause == onexit.Succeeded && times.Setup > 0 && !times.Started.IsZero() {
 		o.edit().Shown.Usage.Add(api.JobUsage{SetupSeconds: seconds(times.Setup), ProgramSeconds: seconds(times.Ended.Sub(times.Started))})
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/proposal"
-	"mezzo/orchestrator/core/relocation"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
+	"mezzo/orchestrator/core/volumemove"
 )
 
 // Planner works out what requests would do to the data of one team. It keeps no state of its own.
@@ -19,7 +19,7 @@ type Planner struct {
 	// the team's volumes, with their snapshots and transfers
 	Volumes *volume.Manager
 	// starts the restores and undeletes to which a user agrees
-	Mover *relocation.Mover
+	Mover *volumemove.Mover
 }
 
 // Request describes how a submitted file, a rollback or a scale command would change the services of one

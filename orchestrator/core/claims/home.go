@@ -99,7 +99,7 @@ func refuseHome(p *proposal.Proposal, next *spec.Service, v *state.Volume, unmet
 
 // askToMove offers to move a volume to an agent on which draft can run. It refuses the request instead if no
 // registered agent is eligible, or if the service writes to a host path, which can't move. Consent only sets
-// Volume.Follows; package relocation starts the move later.
+// Volume.Follows; package volumemove starts the move later.
 func (c *Change) askToMove(draft *state.Version, v *state.Volume, unmet placement.Reason) {
 	suits := func(n *state.Node) bool { return n.Registered() && placement.Eligible(draft, n) }
 	writesToHost := slices.ContainsFunc(draft.Spec.Task.Mounts, state.WritesToPath)

@@ -12,9 +12,9 @@ import (
 	"mezzo/api/readable"
 	"mezzo/internal/sorted"
 	"mezzo/orchestrator/core/batch"
-	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/core/stopfirst"
 	"mezzo/orchestrator/core/transfer"
 	"mezzo/orchestrator/core/volume"
 )
@@ -348,10 +348,10 @@ func (o *observer) jobOutcome(w *watched, ifKilled string) (api.DrainOutcome, st
 
 // whyStopsFirst returns why the core stops a task before it starts the replacement.
 func whyStopsFirst(t *state.Task) string {
-	switch order.Why(t, t.Version) {
-	case order.None:
+	switch stopfirst.Why(t, t.Version) {
+	case stopfirst.None:
 		return "it is not ready yet"
-	case order.Volume, order.Unwritten:
+	case stopfirst.Volume, stopfirst.Unwritten:
 		return "it stops first, because it may write to an anonymous volume"
 	default:
 		return "its update order is stop-first"

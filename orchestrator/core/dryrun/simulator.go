@@ -26,10 +26,10 @@ import (
 	"mezzo/orchestrator/core/event"
 	"mezzo/orchestrator/core/lifecycle"
 	"mezzo/orchestrator/core/placement"
-	"mezzo/orchestrator/core/relocation"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
 	"mezzo/orchestrator/core/volume"
+	"mezzo/orchestrator/core/volumemove"
 )
 
 const (
@@ -51,7 +51,7 @@ type Scheduler struct {
 	Store   *state.Store
 	Volumes *volume.Manager
 	Placer  *placement.Placer
-	Mover   *relocation.Mover
+	Mover   *volumemove.Mover
 	Status  *status.Reporter
 
 	// Block and Quota are those of the original.

@@ -12,8 +12,8 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/edits"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/placement"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/rollout"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
@@ -97,7 +97,7 @@ func (c *controller) Replicas(v *state.Version) int {
 // keptAttempts is how many ended tasks a run remembers.
 const keptAttempts = 20
 
-func (c *controller) TaskEnded(t *state.Task, end restart.End) {
+func (c *controller) TaskEnded(t *state.Task, end onexit.End) {
 	j, sl := c.job, t.Slot
 	i := slices.IndexFunc(j.Runs, func(r *state.Run) bool { return r.Number == sl.Run })
 	if i < 0 {
@@ -120,27 +120,27 @@ func (c *controller) TaskEnded(t *state.Task, end restart.End) {
 		j.RestartDeadline()
 	}
 	if j.Store.Paused() && end.Cause.HidesResult() { // It has probably ended after the backup.
-		end.Cause = restart.Unknown
+		end.Cause = onexit.Unknown
 	}
 	own := t.Version.Spec
-	if t.NotePreemption(end.Cause) || end.Cause == restart.AgentFailed {
+	if t.NotePreemption(end.Cause) || end.Cause == onexit.AgentFailed {
 		r.Preempted = j.Store.Now
-	} else if end.Cause != restart.Dropped { // The next wait is no longer due to a preemption.
+	} else if end.Cause != onexit.Dropped { // The next wait is no longer due to a preemption.
 		sl.Edit().Preempted = 0
 	}
-	terms := restart.Terms{RetryLeft: r.Failed < own.Job.Retries, Repeatable: own.Job.Retries > 0, Evictable: t.MayRunAgain()}
-	switch restart.PolicyOf(own).Decide(end, terms).Action {
-	case restart.Complete:
+	terms := onexit.Terms{RetryLeft: r.Failed < own.Job.Retries, Repeatable: own.Job.Retries > 0, Evictable: t.MayRunAgain()}
+	switch onexit.PolicyOf(own).Decide(end, terms).Action {
+	case onexit.Complete:
 		r.Succeeded++
 		sl.Retire()
-	case restart.Replace:
-	case restart.Relaunch:
+	case onexit.Replace:
+	case onexit.Relaunch:
 		t.BackOffRelaunch()
-	case restart.Requeue:
+	case onexit.Requeue:
 		backOff(sl, 0)
-	case restart.Retry:
+	case onexit.Retry:
 		countFailure(run, t)
-	case restart.GiveUp:
+	case onexit.GiveUp:
 		c.giveUp(run, t, end)
 	}
 }
@@ -158,8 +158,8 @@ func countFailure(r *state.Run, t *state.Task) {
 }
 
 // giveUp fails a run because of a task. If the task's result is unknown, the other tasks may finish first.
-func (c *controller) giveUp(r *state.Run, t *state.Task, end restart.End) {
-	if end.Cause == restart.Unknown {
+func (c *controller) giveUp(r *state.Run, t *state.Task, end onexit.End) {
+	if end.Cause == onexit.Unknown {
 		if len(t.Slot.Tasks) == 0 { // Otherwise the core has adopted its retry.
 			r.Edit().Unseen = true
 			t.Slot.Retire()

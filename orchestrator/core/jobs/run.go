@@ -12,8 +12,8 @@ import (
 	"mezzo/api/wire/condition"
 	"mezzo/orchestrator/core/edits"
 	"mezzo/orchestrator/core/lifecycle"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/placement"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -246,9 +246,9 @@ func (c *controller) watchAttempt(r *state.Run, t *state.Task) {
 		if !t.Unreachable() {
 			t.SendKill()
 		}
-		lifecycle.End(t, v1.TaskState_TASK_UNREACHABLE, "its agent does not answer", restart.Failed)
+		lifecycle.End(t, v1.TaskState_TASK_UNREACHABLE, "its agent does not answer", onexit.Failed)
 	// An agent can't return while no master leads, so it gets some time after a failover.
 	case t.Unreachable() && j.DueOrRequeue(t.Ended.Add(lostTime)) && j.DueOrRequeue(j.Store.Subscribed.Add(state.ReconcileTime)):
-		lifecycle.End(t, t.State, fmt.Sprintf("its agent was out of reach for %s", lostTime), restart.Failed)
+		lifecycle.End(t, t.State, fmt.Sprintf("its agent was out of reach for %s", lostTime), onexit.Failed)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/wire/usage"
 	"mezzo/orchestrator/core/event"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/resize"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/sizing"
 	"mezzo/orchestrator/core/state"
 )
@@ -154,7 +154,7 @@ func (l *Learner) Endless(t *state.Task) bool {
 }
 
 // Ended implements state.JobSizes.
-func (l *Learner) Ended(t *state.Task, status *v1.TaskStatus, cause restart.Cause) {
+func (l *Learner) Ended(t *state.Task, status *v1.TaskStatus, cause onexit.Cause) {
 	k, now := l.kindOf(t.Service(), t.Version), l.store.Now
 	if k == nil || k.tasks[t] == nil {
 		return
@@ -163,18 +163,18 @@ func (l *Learner) Ended(t *state.Task, status *v1.TaskStatus, cause restart.Caus
 	reportedMB := mebibytes(totals.PeakMemBytes)
 	peakMB := k.tasks[t].finalPeak(reportedMB)
 	switch {
-	case cause == restart.OutOfMemory:
+	case cause == onexit.OutOfMemory:
 		peakMB = max(peakMB, float64(t.Size.MemLimitMB))
-	case cause == restart.Failed && evictedForMemory(t, status):
+	case cause == onexit.Failed && evictedForMemory(t, status):
 		peakMB = max(peakMB, float64(t.Size.MemMB))
 		l.grow(t, peakMB)
-	case cause == restart.Evicted && t.Borrows() && max(peakMB, reportedMB) > float64(t.Size.MemMB): // It has outgrown its size.
+	case cause == onexit.Evicted && t.Borrows() && max(peakMB, reportedMB) > float64(t.Size.MemMB): // It has outgrown its size.
 		peakMB = max(peakMB, reportedMB)
 		t.Service().Edit().Profile.OutOfMemory(now, sizing.Size{MemMB: sizing.Round(peakMB)})
-	case cause == restart.Failed:
+	case cause == onexit.Failed:
 		k.failures, k.failedAt = k.recentFailures(now)+1, now
 		peakMB = max(peakMB, 1) // The history keeps the kind, with its streak, between two tasks.
-	case cause == restart.Succeeded && totals.PeakMemBytes == 0 && k.tasks[t].samples < wellSampled:
+	case cause == onexit.Succeeded && totals.PeakMemBytes == 0 && k.tasks[t].samples < wellSampled:
 		peakMB = max(peakMB, unmeasuredMB)
 	}
 	var cpu *time.Duration
@@ -185,7 +185,7 @@ func (l *Learner) Ended(t *state.Task, status *v1.TaskStatus, cause restart.Caus
 		if peakMB > 0 {
 			h.AddPeak(now, peakMB)
 		}
-		if cause == restart.Succeeded {
+		if cause == onexit.Succeeded {
 			h.Project, h.Name, h.Stated = t.Service().Project, t.Version.Spec.Name, sizing.Stated(t.Version.Spec)
 			ran := cmp.Or(t.Times.Ended, now).Sub(cmp.Or(t.Times.Started, t.Running, t.Launched))
 			h.AddSuccess(now, ran, cmp.Or(cpu, k.tasks[t].cpuTime(ran)))

@@ -5,26 +5,26 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/avoid"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/state"
 )
 
 // noteResult records what the end of a task says about its agent; see package avoid. A gang does that itself, because its ranks fail
 // together. The tasks of a global workload, and the replicas with data, have no choice of agents.
-func noteResult(t *state.Task, cause restart.Cause) {
+func noteResult(t *state.Task, cause onexit.Cause) {
 	s, isJob := t.Service(), t.Spec().Job != nil
 	if s.IsRank || t.Slot.Agent != "" || !isJob && !t.Movable(t.Version) {
 		return
 	}
 	now, shared := s.Store.Now, s.Failed()
-	failed := cause == restart.Failed || cause == restart.LaunchFailed
+	failed := cause == onexit.Failed || cause == onexit.LaunchFailed
 	if t.Stopping {
 		failed = !isJob && t.WasStoppedAsFailed()
 	}
 	switch e := shared.Find(now, t.Agent); {
 	case failed && !t.Unreachable():
 		noteFailedOn(t)
-	case isJob && cause == restart.Succeeded:
+	case isJob && cause == onexit.Succeeded:
 		followProgram(t)
 		if shared.Succeed(now, t.Agent) {
 			s.SaveFailed()

@@ -5,16 +5,16 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/orchestrator/core/effect"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/resize"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
 )
 
 // CauseOf returns why a task has ended, given its last status.
-func CauseOf(t *state.Task, status *v1.TaskStatus) restart.Cause {
+func CauseOf(t *state.Task, status *v1.TaskStatus) onexit.Cause {
 	last, reason := status.GetState(), labels.EndReasonOf(status)
-	started := func(yes, no restart.Cause) restart.Cause {
+	started := func(yes, no onexit.Cause) onexit.Cause {
 		if !t.Running.IsZero() || mayHaveStarted(t, status) {
 			return yes
 		}
@@ -22,35 +22,35 @@ func CauseOf(t *state.Task, status *v1.TaskStatus) restart.Cause {
 	}
 	switch {
 	case last == v1.TaskState_TASK_FINISHED && !t.DrainAnnounced:
-		return restart.Succeeded
+		return onexit.Succeeded
 	case DroppedAtReregistration(status):
 		return gone(t)
 	case last == v1.TaskState_TASK_DROPPED:
-		return restart.Dropped
+		return onexit.Dropped
 	case isExcused(t, status):
-		return restart.AgentFailed
+		return onexit.AgentFailed
 	case last == v1.TaskState_TASK_ERROR:
-		return restart.Refused
+		return onexit.Refused
 	case status.GetReason() == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED && t.Running.IsZero(): // An answer may skip TASK_RUNNING.
-		return restart.LaunchFailed
+		return onexit.LaunchFailed
 	case labels.ReasonOf(status) == reasons.MachineShutdown:
-		return started(restart.Drained, restart.DrainedEarly)
+		return started(onexit.Drained, onexit.DrainedEarly)
 	case lostItsAgent(status):
-		return restart.Vanished
+		return onexit.Vanished
 	case reason == v1.TaskStatus_REASON_CONTAINER_PREEMPTED:
-		return started(restart.Evicted, restart.EvictedEarly)
+		return started(onexit.Evicted, onexit.EvictedEarly)
 	case reason == v1.TaskStatus_REASON_AGENT_DRAINING, t.DrainAnnounced:
-		return started(restart.Drained, restart.DrainedEarly)
+		return started(onexit.Drained, onexit.DrainedEarly)
 	case last == v1.TaskState_TASK_GONE && t.Running.IsZero():
-		return started(restart.Vanished, restart.GoneEarly)
+		return started(onexit.Vanished, onexit.GoneEarly)
 	case last == v1.TaskState_TASK_GONE:
-		return restart.Gone
+		return onexit.Gone
 	case reason == v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY:
-		return restart.OutOfMemory
+		return onexit.OutOfMemory
 	case last == v1.TaskState_TASK_KILLED && (status.Healthy == nil || status.GetHealthy()):
-		return restart.Killed
+		return onexit.Killed
 	}
-	return restart.Failed
+	return onexit.Failed
 }
 
 // maxAgentFaults is how many launches of a slot in a row may fail for free. A task that makes each agent sick must end some time.
@@ -82,11 +82,11 @@ func lostItsAgent(status *v1.TaskStatus) bool {
 }
 
 // gone returns the cause for a task that its agent does not have.
-func gone(t *state.Task) restart.Cause {
+func gone(t *state.Task) onexit.Cause {
 	if t.Running.IsZero() {
-		return restart.GoneEarly
+		return onexit.GoneEarly
 	}
-	return restart.Gone
+	return onexit.Gone
 }
 
 // mayHaveStarted reports whether the program of a task that was never seen running may have started all the same. A task
@@ -99,7 +99,7 @@ func mayHaveStarted(t *state.Task, end *v1.TaskStatus) bool {
 }
 
 // Learn lets the sizes of later jobs follow a task's last status. Call it before End.
-func Learn(t *state.Task, status *v1.TaskStatus, cause restart.Cause) {
+func Learn(t *state.Task, status *v1.TaskStatus, cause onexit.Cause) {
 	if t.Service().LearnsSize(t.Version) {
 		t.Store().JobSizes.Ended(t, status, cause)
 	}
@@ -108,19 +108,19 @@ func Learn(t *state.Task, status *v1.TaskStatus, cause restart.Cause) {
 // Refuse ends the task with an ID, which has never left the scheduler.
 func Refuse(store *state.Store, id, why string) {
 	if t := store.Tasks[id]; t != nil {
-		End(t, v1.TaskState_TASK_ERROR, why, restart.Refused)
+		End(t, v1.TaskState_TASK_ERROR, why, onexit.Refused)
 	} else if u := store.Pulls[id]; u != nil {
-		u.End(v1.TaskState_TASK_ERROR, why, restart.Refused, "")
+		u.End(v1.TaskState_TASK_ERROR, why, onexit.Refused, "")
 	}
 }
 
 // End removes a task that has ended, and lets its controller decide what follows.
-func End(t *state.Task, last v1.TaskState, message string, cause restart.Cause) {
+func End(t *state.Task, last v1.TaskState, message string, cause onexit.Cause) {
 	t.Forget()
 	t.SetEnd(last, message)
 	t.SetEnding(cause)
 	volume.TaskEnded(t, cause)
-	if cause == restart.Succeeded {
+	if cause == onexit.Succeeded {
 		volume.ConfirmHost(t)
 	}
 	t.ReportEnd()
@@ -129,30 +129,30 @@ func End(t *state.Task, last v1.TaskState, message string, cause restart.Cause) 
 	if worthShowing(t) {
 		t.Slot.Edit().Last = new(t.TaskRecord)
 	}
-	end := restart.End{Cause: cause, Ran: !t.Running.IsZero()}
-	if cause == restart.OutOfMemory {
+	end := onexit.End{Cause: cause, Ran: !t.Running.IsZero()}
+	if cause == onexit.OutOfMemory {
 		end.Grows = resize.OutOfMemory(t.Service(), t)
 	} else if t.Outgrown {
-		end.Cause, end.Grows = restart.OutOfMemory, true
+		end.Cause, end.Grows = onexit.OutOfMemory, true
 	}
 	t.Service().Controller.TaskEnded(t, end, message)
 }
 
 // noteFailure marks the event of ReportEnd as a failure if it is one. One-off jobs have no events.
-func noteFailure(t *state.Task, cause restart.Cause) {
+func noteFailure(t *state.Task, cause onexit.Cause) {
 	if t.Service().OneOff != nil || t.Stopping && !t.WasStoppedAsFailed() {
 		return
 	}
 	effects := &t.Store().Effects
 	f := effect.Failure{Event: len(effects.Events) - 1, Slot: t.Slot.Number, Host: t.Host}
-	exitsTooSoon := cause == restart.Succeeded && restart.PolicyOf(t.Spec()) == restart.Always && t.Lifetime() < restart.CleanRun
+	exitsTooSoon := cause == onexit.Succeeded && onexit.PolicyOf(t.Spec()) == onexit.Always && t.Lifetime() < onexit.CleanRun
 	if exitsTooSoon || t.Stopping || t.Health == state.Condemned {
-		cause = restart.Failed
+		cause = onexit.Failed
 	}
 	switch cause {
-	case restart.Failed, restart.OutOfMemory, restart.Gone, restart.Vanished:
+	case onexit.Failed, onexit.OutOfMemory, onexit.Gone, onexit.Vanished:
 		f.Agent = t.Agent
-	case restart.Refused, restart.LaunchFailed:
+	case onexit.Refused, onexit.LaunchFailed:
 	default:
 		return
 	}
@@ -172,5 +172,5 @@ func WriteOff(t *state.Task) {
 		return
 	}
 	t.RememberAbandoned()
-	End(t, v1.TaskState_TASK_GONE_BY_OPERATOR, "its machine is lost", restart.Vanished)
+	End(t, v1.TaskState_TASK_GONE_BY_OPERATOR, "its machine is lost", onexit.Vanished)
 }

@@ -8,7 +8,7 @@ import (
 
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -17,12 +17,12 @@ func TestCauseOfAnAnswer(t *testing.T) {
 	for _, c := range []struct {
 		state  v1.TaskState
 		reason v1.TaskStatus_Reason
-		want   restart.Cause
+		want   onexit.Cause
 	}{
-		{v1.TaskState_TASK_KILLED, v1.TaskStatus_REASON_AGENT_DRAINING, restart.Drained},
-		{v1.TaskState_TASK_GONE, v1.TaskStatus_REASON_CONTAINER_PREEMPTED, restart.Evicted},
-		{v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY, restart.OutOfMemory},
-		{v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, restart.Failed},
+		{v1.TaskState_TASK_KILLED, v1.TaskStatus_REASON_AGENT_DRAINING, onexit.Drained},
+		{v1.TaskState_TASK_GONE, v1.TaskStatus_REASON_CONTAINER_PREEMPTED, onexit.Evicted},
+		{v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LIMITATION_MEMORY, onexit.OutOfMemory},
+		{v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, onexit.Failed},
 	} {
 		for _, own := range []v1.TaskStatus_Reason{v1.TaskStatus_REASON_RECONCILIATION, v1.TaskStatus_REASON_AGENT_REREGISTERED} {
 			answer := &v1.TaskStatus{State: &c.state, Reason: &own}
@@ -36,21 +36,21 @@ func TestCauseOfAnAnswer(t *testing.T) {
 
 func TestCauseOf(t *testing.T) {
 	// Each case has the last state, its reason, and further facts about the task and the status.
-	for want, cases := range map[restart.Cause][]string{
-		restart.Succeeded:    {"finished - ran"},
-		restart.Failed:       {"failed - ran", "failed -", "killed - ran unhealthy", "failed container_launch_failed ran"},
-		restart.OutOfMemory:  {"failed container_limitation_memory ran"},
-		restart.Killed:       {"killed - ran", "killed - ran healthy", "killed agent_reregistered ran"},
-		restart.Refused:      {"error task_invalid"},
-		restart.LaunchFailed: {"failed container_launch_failed"},
-		restart.Dropped:      {"dropped invalid_offers"},
-		restart.Drained:      {"killed agent_draining ran", "finished - ran drained", "killed agent_draining killing", "killed reconciliation drained"},
-		restart.DrainedEarly: {"killed agent_draining", "killed - drained"},
-		restart.Evicted:      {"gone container_preempted ran"},
-		restart.EvictedEarly: {"gone container_preempted"},
-		restart.Gone:         {"gone reconciliation ran", "dropped agent_reregistered ran"},
-		restart.GoneEarly:    {"gone reconciliation", "gone - container", "dropped agent_reregistered"},
-		restart.Vanished: {
+	for want, cases := range map[onexit.Cause][]string{
+		onexit.Succeeded:    {"finished - ran"},
+		onexit.Failed:       {"failed - ran", "failed -", "killed - ran unhealthy", "failed container_launch_failed ran"},
+		onexit.OutOfMemory:  {"failed container_limitation_memory ran"},
+		onexit.Killed:       {"killed - ran", "killed - ran healthy", "killed agent_reregistered ran"},
+		onexit.Refused:      {"error task_invalid"},
+		onexit.LaunchFailed: {"failed container_launch_failed"},
+		onexit.Dropped:      {"dropped invalid_offers"},
+		onexit.Drained:      {"killed agent_draining ran", "finished - ran drained", "killed agent_draining killing", "killed reconciliation drained"},
+		onexit.DrainedEarly: {"killed agent_draining", "killed - drained"},
+		onexit.Evicted:      {"gone container_preempted ran"},
+		onexit.EvictedEarly: {"gone container_preempted"},
+		onexit.Gone:         {"gone reconciliation ran", "dropped agent_reregistered ran"},
+		onexit.GoneEarly:    {"gone reconciliation", "gone - container", "dropped agent_reregistered"},
+		onexit.Vanished: {
 			"gone agent_removed", "gone agent_restarted ran", "gone_by_operator -", "failed agent_disconnected ran", "gone reconciliation container",
 		},
 	} {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -46,7 +46,7 @@ func fence(t *state.Task) {
 		if t.Version.Movable() {
 			t.Slot.Edit().Left = t.Agent
 		}
-		End(t, v1.TaskState_TASK_GONE, why, restart.Vanished)
+		End(t, v1.TaskState_TASK_GONE, why, onexit.Vanished)
 		return
 	}
 	t.Report("no longer runs: " + why)

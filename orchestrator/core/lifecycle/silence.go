@@ -4,7 +4,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
 )
@@ -73,7 +73,7 @@ func endReplaced(s *state.Service) {
 		for _, t := range sl.Tasks {
 			blocks := t.Lost() && (t.MayHaveData() || t.AtMostOnce())
 			if blocks && !s.Store.Paused() && isReplaced(t) && !s.RequeueIfJournalFull() {
-				End(t, v1.TaskState_TASK_GONE, "its agent has a new ID", restart.Vanished)
+				End(t, v1.TaskState_TASK_GONE, "its agent has a new ID", onexit.Vanished)
 			}
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/orchestrator/core/edits"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/resize"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
 )
@@ -248,15 +248,15 @@ func updatePull(u *state.Pull, status *v1.TaskStatus) {
 		noteProgress(u.Task, status)
 		return
 	}
-	cause := restart.Dropped
+	cause := onexit.Dropped
 	switch status.GetState() {
 	case v1.TaskState_TASK_FINISHED, v1.TaskState_TASK_FAILED, v1.TaskState_TASK_ERROR:
-		cause = restart.LaunchFailed
+		cause = onexit.LaunchFailed
 		// Agents of all releases report an exit code once they have the image.
 		if _, pulled := labels.ExitCodeOf(status.GetLabels()); pulled {
-			cause = restart.Succeeded
+			cause = onexit.Succeeded
 		} else if labels.ReasonOf(status) == reasons.AgentFault {
-			cause = restart.AgentFailed
+			cause = onexit.AgentFailed
 		}
 	}
 	u.End(status.GetState(), status.GetMessage(), cause, state.DigestIn(status))

@@ -10,8 +10,8 @@ import (
 	"mezzo/api/mezzo/shares"
 	"mezzo/api/wire/condition"
 	"mezzo/orchestrator/core/avoid"
-	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/core/stopfirst"
 	"mezzo/orchestrator/core/volume"
 )
 
@@ -293,7 +293,7 @@ func (r *request) checkTwin(*state.Node) Reason {
 func (r *request) checkPorts(*state.Node) Reason {
 	if r.portWait == nil {
 		r.portWait = &Reason{}
-		if t, port := order.PortHolder(r.Version); t != nil {
+		if t, port := stopfirst.PortHolder(r.Version); t != nil {
 			*r.portWait = conflict(fmt.Sprintf("%s has port %d until its task has stopped", t.Service().Name, port))
 		}
 	}
@@ -352,7 +352,7 @@ func (r *request) checkNeighbours(n *state.Node) Reason {
 	for t := range n.Tasks {
 		switch {
 		case t.Service() != sl.Service:
-			if port := order.SharedLocalPort(r.Version, t.Version); port != 0 {
+			if port := stopfirst.SharedLocalPort(r.Version, t.Version); port != 0 {
 				why = max(why, fmt.Sprintf("%s has port %d", t.Service().Name, port))
 			}
 		case r.Move && (t == r.Old || rebalances(t)):

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"mezzo/api/mezzo/services/spec"
-	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/core/stopfirst"
 )
 
 func TestSharedPort(t *testing.T) {
@@ -18,7 +18,7 @@ func TestSharedPort(t *testing.T) {
 		{Published: 53, UDP: true}:          0,
 		{Published: 54}:                     0,
 	} {
-		if a, b := order.SharedLocalPort(dns, version(other)), order.SharedLocalPort(version(other), dns); a != want || b != want {
+		if a, b := stopfirst.SharedLocalPort(dns, version(other)), stopfirst.SharedLocalPort(version(other), dns); a != want || b != want {
 			t.Errorf("%+v: got %d and %d, want %d", other, a, b, want)
 		}
 	}

@@ -7,8 +7,8 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/proposal"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -95,7 +95,7 @@ func (k *Keeper) TaskLaunched(t *state.Task) {
 }
 
 // TaskEnded takes the risk back if the only task that had it has certainly not started, as when its image is missing.
-func (k *Keeper) TaskEnded(t *state.Task, cause restart.Cause) {
+func (k *Keeper) TaskEnded(t *state.Task, cause onexit.Cause) {
 	h := k.projects[t.Service().Project]
 	if h == nil || !cause.NoContainer() {
 		return

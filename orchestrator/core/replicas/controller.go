@@ -14,9 +14,9 @@
 package replicas
 
 import (
+	"mezzo/orchestrator/core/onexit"
+	"mezzo/orchestrator/core/outage"
 	"mezzo/orchestrator/core/placement"
-	"mezzo/orchestrator/core/recovery"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/rollout"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
@@ -30,7 +30,7 @@ type controller struct {
 }
 
 func (c *controller) Advance() {
-	recovery.Judge(c.service)
+	outage.Judge(c.service)
 	if finished := reconcileSlots(c.service, c.placer); finished {
 		rollout.Judge(c.service, c.reporter)
 		spreadAgain(c.service, c.placer)
@@ -55,9 +55,9 @@ func (c *controller) Describe(d *state.DependencyStatus) {
 	}
 }
 
-func (c *controller) TaskEnded(t *state.Task, end restart.End) {
-	if end.Cause == restart.Vanished || end.Cause == restart.Gone {
-		recovery.Interrupt(t.Slot, t.Agent)
+func (c *controller) TaskEnded(t *state.Task, end onexit.End) {
+	if end.Cause == onexit.Vanished || end.Cause == onexit.Gone {
+		outage.Interrupt(t.Slot, t.Agent)
 	}
 	if !t.Stopping {
 		applyRestartPolicy(t, end)

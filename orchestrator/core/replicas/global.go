@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/orchestrator/core/outage"
 	"mezzo/orchestrator/core/placement"
-	"mezzo/orchestrator/core/recovery"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
 	"mezzo/orchestrator/core/volume"
@@ -70,7 +70,7 @@ func (c *global) FitSlots() {
 			sl := s.AddSlot(numbers.next(n), n.ID)
 			has[n.ID] = true
 			if !s.Rollout.InProgress() { // A reboot may have ended the agent's earlier slot.
-				recovery.Interrupt(sl, "")
+				outage.Interrupt(sl, "")
 			}
 		}
 	}

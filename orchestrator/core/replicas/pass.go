@@ -6,28 +6,28 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/edits"
-	"mezzo/orchestrator/core/handover"
-	"mezzo/orchestrator/core/order"
+	"mezzo/orchestrator/core/outage"
 	"mezzo/orchestrator/core/placement"
-	"mezzo/orchestrator/core/recovery"
 	"mezzo/orchestrator/core/resize"
 	"mezzo/orchestrator/core/rollout"
+	"mezzo/orchestrator/core/sitehandover"
 	"mezzo/orchestrator/core/sizing"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
+	"mezzo/orchestrator/core/stopfirst"
 	"mezzo/orchestrator/core/volume"
 )
 
 // pass is the state of one walk over the slots of a service.
 type pass struct {
 	*state.Service
-	placer   *placement.Placer // that of the team
-	recovery recovery.Survey   // decides which replicas wait for their dependencies
-	names    handover.Handover // the host names that old tasks must keep serving
+	placer   *placement.Placer     // that of the team
+	recovery outage.Survey         // decides which replicas wait for their dependencies
+	names    sitehandover.Handover // the host names that old tasks must keep serving
 
 	sizes    map[*state.Version]sizing.Size // of the next task
 	staying  map[*state.Node]int            // the tasks that stay on each agent; only counted with MaxPerAgent
-	takers   map[*state.Version]string      // the results of order.TakerOf
+	takers   map[*state.Version]string      // the results of stopfirst.TakerOf
 	queue    []*state.Slot                  // wait for their turn in an update
 	moves    []*state.Task                  // must stop before they can move
 	roomless *bool                          // whether no agent may take a further task; nil until it is needed
@@ -40,7 +40,7 @@ type pass struct {
 func reconcileSlots(s *state.Service, placer *placement.Placer) bool {
 	p := pass{Service: s, placer: placer, sizes: map[*state.Version]sizing.Size{}, staying: map[*state.Node]int{}, down: volume.MembersDown(s)}
 	p.recovery.Service, p.takers = s, map[*state.Version]string{}
-	p.names = handover.Of(s)
+	p.names = sitehandover.Of(s)
 	p.noReturn = s.Rollout.Held() && rollout.IsPastReturn(s)
 	var counts state.ReplicaCounts
 	for _, sl := range s.Slots {
@@ -87,7 +87,7 @@ func (p *pass) versionFor(sl *state.Slot) *state.Version {
 	if sl.MayChange() {
 		return p.Current
 	}
-	if stable := p.Stable(); stable != nil && order.HasLostPort(stable) {
+	if stable := p.Stable(); stable != nil && stopfirst.HasLostPort(stable) {
 		return nil
 	}
 	if !p.noReturn || !sl.IsAhead() {
@@ -134,7 +134,7 @@ func (p *pass) classify(sl *state.Slot) (current, old *state.Task) {
 // stopsAtOnce reports whether an outdated task need not wait for its turn, because it does not serve. It may still recover, so it
 // stays while no agent could launch its successor.
 func (p *pass) stopsAtOnce(t *state.Task) bool {
-	if t.Serving() || t.IsFallback() && !order.StopsFirst(t, p.Current) {
+	if t.Serving() || t.IsFallback() && !stopfirst.StopsFirst(t, p.Current) {
 		return false
 	}
 	if !t.Runs() || !t.Node.CannotLaunch() {
@@ -217,7 +217,7 @@ func (p *pass) earlierEnd(sl *state.Slot, v *state.Version) api.Outcome {
 
 // fill reconciles a slot none of whose tasks stays.
 func (p *pass) fill(sl *state.Slot, v *state.Version) state.Want {
-	mustEndFirst := func(t *state.Task) bool { return !t.Lost() && order.StopsFirst(t, v) }
+	mustEndFirst := func(t *state.Task) bool { return !t.Lost() && stopfirst.StopsFirst(t, v) }
 	switch {
 	case slices.ContainsFunc(sl.Tasks, mustEndFirst) || !p.DueOrRequeue(sl.NotBefore) || !edits.MakeWay(sl, v):
 		return state.Want{}
@@ -239,10 +239,10 @@ func (p *pass) keep(sl *state.Slot, current, old *state.Task, v *state.Version) 
 	}
 	noteDefect(current)
 	status.AwaitClosedPort(current)
-	recovery.Resume(current)
+	outage.Resume(current)
 	endProbation(sl, current)
 	good := current.IsProven() && current.ConfirmedReady()
-	if old != nil && (good && !p.lingers(old) || order.EndsOverlap(old, current)) {
+	if old != nil && (good && !p.lingers(old) || stopfirst.EndsOverlap(old, current)) {
 		old.Stop("it is replaced")
 	}
 	// A task with data waits for its turn instead.
@@ -282,7 +282,7 @@ func (p *pass) move(sl *state.Slot, t *state.Task, v *state.Version) state.Want 
 	switch {
 	case len(sl.Tasks) > 1 || !p.DueOrRequeue(sl.NotBefore):
 		return state.Want{}
-	case order.StopsFirst(t, v):
+	case stopfirst.StopsFirst(t, v):
 		p.moves = append(p.moves, t)
 		return sl.Want // beginMoves decides.
 	}

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/placement"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -43,14 +43,14 @@ func (p *pass) needsPull(u *state.Pull, old *state.Task, v *state.Version) bool 
 }
 
 // pullEnded is Pull.Ended for an update. A pull that has failed counts like a task of its version that could not be launched.
-func pullEnded(t *state.Task, cause restart.Cause, digest string) {
+func pullEnded(t *state.Task, cause onexit.Cause, digest string) {
 	sl, v := t.Slot, t.Version
 	sl.Service.MarkDirty()
-	if cause != restart.Succeeded {
+	if cause != onexit.Succeeded {
 		sl.Pull = nil
 		t.ReportEnd()
 		sl.Edit().Last = new(t.TaskRecord)
-		applyRestartPolicy(t, restart.End{Cause: cause})
+		applyRestartPolicy(t, onexit.End{Cause: cause})
 		return
 	}
 	if digest != "" && v.Unresolved() {

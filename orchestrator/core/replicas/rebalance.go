@@ -5,9 +5,9 @@ import (
 	"time"
 
 	api "mezzo/api/mezzo/services"
-	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/core/stopfirst"
 )
 
 // rebalanceTime is how long a rebalance may wait for room, for each replica that must stop first. Its grace period is added.
@@ -27,7 +27,7 @@ func Rebalance(s *state.Service, tasks []*state.Task, receivers map[string]bool)
 }
 
 // stopsBeforeMove reports whether a task must end before its replacement starts on another agent.
-func stopsBeforeMove(t *state.Task) bool { return order.StopsFirst(t, t.Service().Current) }
+func stopsBeforeMove(t *state.Task) bool { return stopfirst.StopsFirst(t, t.Service().Current) }
 
 // spreadAgain moves replicas to the agents that they once had to leave, when those are steady.
 func spreadAgain(s *state.Service, placer *placement.Placer) {

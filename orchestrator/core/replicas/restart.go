@@ -6,39 +6,39 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/state"
 )
 
 // outcomes has the value of Slot.Done for the actions that start no further task.
-var outcomes = map[restart.Action]api.Outcome{restart.Complete: api.Succeeded, restart.GiveUp: api.GaveUp}
+var outcomes = map[onexit.Action]api.Outcome{onexit.Complete: api.Succeeded, onexit.GiveUp: api.GaveUp}
 
 // applyRestartPolicy handles a task that has ended by itself.
-func applyRestartPolicy(t *state.Task, end restart.End) {
+func applyRestartPolicy(t *state.Task, end onexit.End) {
 	sl, own := t.Slot, t.Spec()
-	failures, terms := restart.Count(own.Restart, sl.Failures, t.Lifetime())
-	if end.Cause == restart.Succeeded && t.Lifetime() >= restart.CleanRun && t.Unopened == "" { // A server that never listened is no worker.
-		end.Cause = restart.Worked
+	failures, terms := onexit.Count(own.Restart, sl.Failures, t.Lifetime())
+	if end.Cause == onexit.Succeeded && t.Lifetime() >= onexit.CleanRun && t.Unopened == "" { // A server that never listened is no worker.
+		end.Cause = onexit.Worked
 		failures = 0
 	}
-	if end.Cause == restart.Failed && t.State == v1.TaskState_TASK_FINISHED && t.Version.SitePorts() == "" { // A command must not repeat.
+	if end.Cause == onexit.Failed && t.State == v1.TaskState_TASK_FINISHED && t.Version.SitePorts() == "" { // A command must not repeat.
 		terms.RetryLeft = false
 	}
-	d := restart.PolicyOf(own).Decide(end, terms)
+	d := onexit.PolicyOf(own).Decide(end, terms)
 	if d.Final {
 		t.Remember(outcomes[d.Action])
 	}
-	if d.Action == restart.Relaunch {
+	if d.Action == onexit.Relaunch {
 		sl.BackOffLaunch()
 		return
 	}
-	if d.Action == restart.Replace || t.Version.Template != sl.Template {
+	if d.Action == onexit.Replace || t.Version.Template != sl.Template {
 		return
 	}
 	r := sl.Edit()
 	r.Failures = failures
 	sl.BackOff(max(failures, 1), own.Restart.Delay.D())
-	if end.Cause == restart.Worked { // No task of a worker may live long enough to end a probation.
+	if end.Cause == onexit.Worked { // No task of a worker may live long enough to end a probation.
 		r.Probation = 0
 	}
 	r.Done = cmp.Or(outcomes[d.Action], r.Done)
@@ -63,7 +63,7 @@ func applyRestartPolicy(t *state.Task, end restart.End) {
 //	tasks run for 20 s, 20 s, 20 s, …     probation 40 s, which never ends: "failing" from the second crash on
 //	tasks run for 1 s, 1 s, and on        probation 5 s (Update.Monitor): "healthy" 5 s after the third start
 
-// A replica whose tasks outlast restart.GoodRun is in a crash loop too, once slowCrashes of them in a row have each crashed within
+// A replica whose tasks outlast onexit.GoodRun is in a crash loop too, once slowCrashes of them in a row have each crashed within
 // slowRun. Its probation then lasts slowRun.
 const (
 	slowCrashes = 3
@@ -78,13 +78,13 @@ func beginProbation(sl *state.Slot, t *state.Task) {
 	}
 	r.Crashes++
 	r.SlowCrashes++
-	if life < restart.GoodRun || life >= slowRun {
+	if life < onexit.GoodRun || life >= slowRun {
 		r.SlowCrashes = 0
 	}
-	if life >= restart.GoodRun {
+	if life >= onexit.GoodRun {
 		life = 0
 	}
-	r.Probation = min(max(2*life, sl.Service.Current.Spec.Update.Monitor.D()), restart.GoodRun)
+	r.Probation = min(max(2*life, sl.Service.Current.Spec.Update.Monitor.D()), onexit.GoodRun)
 	if r.SlowCrashes >= slowCrashes {
 		r.Crashes, r.Probation = r.SlowCrashes, slowRun
 	}

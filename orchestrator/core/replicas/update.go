@@ -5,10 +5,10 @@ import (
 	"time"
 
 	api "mezzo/api/mezzo/services"
-	"mezzo/orchestrator/core/order"
 	"mezzo/orchestrator/core/resize"
 	"mezzo/orchestrator/core/rollout"
 	"mezzo/orchestrator/core/state"
+	"mezzo/orchestrator/core/stopfirst"
 	"mezzo/orchestrator/core/volume"
 )
 
@@ -27,7 +27,7 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 	if old.Serving() && !mustLeave(old, v) && resize.TakeVersion(old, v, w.Size) { // A failing task could not prove the new size.
 		return state.Want{}
 	}
-	if holder, _ := order.PortHolder(v); holder != nil { // Neither more capacity nor the end of old would help.
+	if holder, _ := stopfirst.PortHolder(v); holder != nil { // Neither more capacity nor the end of old would help.
 		p.RequeueAt(p.Store.Now.Add(portPollTime))
 		return state.Want{}
 	}
@@ -35,7 +35,7 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 		sl.DropPull()
 		return stalled
 	}
-	if !order.StopsFirst(old, v) {
+	if !stopfirst.StopsFirst(old, v) {
 		if !p.hasWaitedForRoom(sl, w) && !p.noAgentLeft(sl, v) {
 			p.RequeueAt(p.Store.Now.Add(p.roomTime()))
 			return w
@@ -73,10 +73,10 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 	return w
 }
 
-// takerOf returns the service for which a task must stop without its turn, or ""; see order.TakerOf.
+// takerOf returns the service for which a task must stop without its turn, or ""; see stopfirst.TakerOf.
 func (p *pass) takerOf(t *state.Task) string {
 	if _, known := p.takers[t.Version]; !known && p.WhyCannotLaunch() == "" {
-		p.takers[t.Version] = order.TakerOf(t.Version)
+		p.takers[t.Version] = stopfirst.TakerOf(t.Version)
 	}
 	return p.takers[t.Version]
 }

@@ -39,7 +39,7 @@
 //     the two apart.
 //
 // If no snapshot qualifies, Newest drops the fourth condition, but never the others. Manual and scheduled
-// snapshots count alike. Package relocation adds its own rules: a recovery from a lost machine rejects that
+// snapshots count alike. Package volumemove adds its own rules: a recovery from a lost machine rejects that
 // fallback to a former volume, and may go further back, so that all volumes of a group are from one instant.
 //
 // For example, shop_data is snapshotted every hour, and a bad release corrupts it at 11:30. At 13:10 a user

@@ -153,7 +153,7 @@ func (c *Controller) Catalogue(names ...string) api.Catalogue {
 }
 
 // Protection returns how well snapshots protect a volume: its policy, its last good snapshot, the running step,
-// the latest failure, and a verdict. The verdict considers only snapshots; relocation.Mover.CheckRecoveries
+// the latest failure, and a verdict. The verdict considers only snapshots; volumemove.Mover.CheckRecoveries
 // also checks that a recovery would succeed.
 func (c *Controller) Protection(name string) api.Protection {
 	v := c.view().volumes[name]

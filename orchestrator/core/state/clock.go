@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mezzo/internal/clock"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 )
 
 // This file applies the rules of package clock to the model. If you store a time from which a wait counts, list it in resume. If you
@@ -45,7 +45,7 @@ func (s *Service) resume() {
 		s.Edit()
 	}
 	rollout.Progress = Latest(rollout.Progress, s.Store.LimitsFrom)
-	longestBackoff := restart.Backoff(math.MaxInt8, 0)
+	longestBackoff := onexit.Backoff(math.MaxInt8, 0)
 	for _, v := range s.Versions {
 		longestBackoff = max(longestBackoff, v.Spec.Restart.Delay.D())
 	}

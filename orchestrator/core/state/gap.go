@@ -6,7 +6,7 @@ import (
 
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 )
 
 // Gap is a period in which a service that was ready before has no ready replica. The zero value means that there is
@@ -18,26 +18,26 @@ type Gap struct {
 	Down    bool      `json:"down,omitempty"`    // the gap now counts as an outage
 }
 
-var endings = map[restart.Cause]string{
-	restart.OutOfMemory:  "was killed for memory",
-	restart.Killed:       "was killed",
-	restart.Refused:      "was refused",
-	restart.LaunchFailed: "could not start",
-	restart.AgentFailed:  "could not start, because its agent is sick",
-	restart.Drained:      "was stopped for a drain or a shutdown",
-	restart.Evicted:      "was evicted",
-	restart.Gone:         "has disappeared",
-	restart.Vanished:     "was lost with its machine",
+var endings = map[onexit.Cause]string{
+	onexit.OutOfMemory:  "was killed for memory",
+	onexit.Killed:       "was killed",
+	onexit.Refused:      "was refused",
+	onexit.LaunchFailed: "could not start",
+	onexit.AgentFailed:  "could not start, because its agent is sick",
+	onexit.Drained:      "was stopped for a drain or a shutdown",
+	onexit.Evicted:      "was evicted",
+	onexit.Gone:         "has disappeared",
+	onexit.Vanished:     "was lost with its machine",
 }
 
 // SetEnding sets TaskRecord.Ending to a phrase that describes why the task ended. Call it after SetEnd, because it
 // reads the final state.
-func (t *Task) SetEnding(cause restart.Cause) {
+func (t *Task) SetEnding(cause onexit.Cause) {
 	switch t.Ending = endings[cause]; {
 	case t.Shim == labels.DeadShim:
 		t.Ending = "has ended, because its shim died"
 	case t.Ending != "":
-	case cause == restart.Failed && t.State == v1.TaskState_TASK_KILLED:
+	case cause == onexit.Failed && t.State == v1.TaskState_TASK_KILLED:
 		t.Ending = "failed its health check"
 	case t.ExitCode != nil:
 		t.Ending = fmt.Sprintf("exited with code %d", *t.ExitCode)

@@ -1,7 +1,7 @@
 package state
 
 // Health says whether a task passes its health check, and what the scheduler has decided about a task that fails
-// it. Package lifecycle moves a task between Healthy and Unhealthy. Package recovery decides each time that a check
+// it. Package lifecycle moves a task between Healthy and Unhealthy. Package outage decides each time that a check
 // which had passed before has used up its retries:
 //
 //	Healthy ◀──▶ Unhealthy ──▶ Spared ◀──▶ Warned

@@ -2,7 +2,7 @@ package state
 
 import (
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/sizing"
 )
 
@@ -28,7 +28,7 @@ type JobSizes interface {
 	// Deleted forgets what was learned about a service of a project. It may be called for any such service.
 	Deleted(s *Service)
 	// Ended learns from a task's last status, before the task is removed. It sets Task.Outgrown.
-	Ended(t *Task, status *v1.TaskStatus, cause restart.Cause)
+	Ended(t *Task, status *v1.TaskStatus, cause onexit.Cause)
 }
 
 // LearnsSize reports whether Store.JobSizes chooses the size of the tasks of v. A global job runs one task on each agent, so it is

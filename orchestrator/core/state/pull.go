@@ -5,7 +5,7 @@ import (
 
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/sizing"
 )
 
@@ -30,7 +30,7 @@ type Pull struct {
 	Since   time.Time // when the pull began to wait for an offer
 	// Ended is called when the pull's task ends. cause is Succeeded if the image is now on the agent. digest is the
 	// image's digest, and may be empty even then.
-	Ended func(t *Task, cause restart.Cause, digest string)
+	Ended func(t *Task, cause onexit.Cause, digest string)
 
 	Task *Task // the running pull task, or nil; it is not in Slot.Tasks
 	Done bool  // nothing waits for the pull any more; see Finish
@@ -53,7 +53,7 @@ func (u *Pull) Launch(v *Version, n *Node) {
 
 // End records that the pull's task has ended, and calls Ended. It does not set Done: the owner of the pull decides
 // whether to try again or to call Finish.
-func (u *Pull) End(last v1.TaskState, message string, cause restart.Cause, digest string) {
+func (u *Pull) End(last v1.TaskState, message string, cause onexit.Cause, digest string) {
 	t := u.Task
 	u.Task = nil
 	t.SetEnd(last, message)

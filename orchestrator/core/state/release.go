@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"mezzo/api/mezzo/services/spec"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 )
 
 // Releases is what the model and the controllers need from package release. It is an interface because that package
@@ -19,7 +19,7 @@ type Releases interface {
 	// TaskLaunched is called in the Flush that saves a new task of a project. TaskEnded is called when that task
 	// has ended.
 	TaskLaunched(t *Task)
-	TaskEnded(t *Task, cause restart.Cause)
+	TaskEnded(t *Task, cause onexit.Cause)
 	// WhyNoReturn returns why the service must not be rolled back to the given version automatically, so that only
 	// a user may do it. It returns "" if an automatic rollback is allowed.
 	WhyNoReturn(s *Service, to *Version) string
@@ -37,7 +37,7 @@ func (noReleases) Needs(*Version) bool                       { return false }
 func (noReleases) Covers(*Service) bool                      { return false }
 func (noReleases) ServiceDeleted(*Service)                   {}
 func (noReleases) TaskLaunched(*Task)                        {}
-func (noReleases) TaskEnded(*Task, restart.Cause)            {}
+func (noReleases) TaskEnded(*Task, onexit.Cause)             {}
 func (noReleases) WhyNoReturn(*Service, *Version) string     { return "" }
 func (noReleases) RollbackFlags(*Service, *Version) []string { return nil }
 func (noReleases) ScaleBefore(*Service) int                  { return 0 }

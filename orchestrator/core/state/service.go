@@ -14,8 +14,8 @@ import (
 	"mezzo/internal/timers"
 	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/effect"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/queue"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/sizing"
 )
 
@@ -138,7 +138,7 @@ type Controller interface {
 	TaskResized(t *Task)
 	// TaskEnded applies the restart policy to a task that has ended and was removed from its slot. message is the
 	// full text of Task.Message, which may have been truncated.
-	TaskEnded(t *Task, end restart.End, message string)
+	TaskEnded(t *Task, end onexit.End, message string)
 }
 
 // ReplicaCounts counts a service's slots by their condition. Retired slots are left out, and one slot can count in

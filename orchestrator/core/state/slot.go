@@ -5,7 +5,7 @@ import (
 	"time"
 
 	api "mezzo/api/mezzo/services"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/sizing"
 )
 
@@ -43,7 +43,7 @@ type SlotRecord struct {
 	NotBefore time.Time   `json:"not_before,omitzero"` // the end of the back-off; no task starts earlier
 	Done      api.Outcome `json:"done,omitempty"`      // the outcome, once the restart policy starts no further task
 	Restarts  int         `json:"restarts,omitempty"`
-	// AgentFaults counts the launches that have ended with restart.AgentFailed since a task of the slot last ran.
+	// AgentFaults counts the launches that have ended with onexit.AgentFailed since a task of the slot last ran.
 	AgentFaults int `json:"agent_faults,omitempty"`
 	// Preempted counts the preemptions of a preemptible job's tasks in this slot. For a project's job, it returns to 0 when
 	// a task ends in another way. See borrow.go.
@@ -77,7 +77,7 @@ type SlotRecord struct {
 	Disk string `json:"disk,omitempty"`
 }
 
-// Interruption records on which agent and when a slot lost its task. See package recovery.
+// Interruption records on which agent and when a slot lost its task. See package outage.
 type Interruption struct {
 	Agent string    `json:"agent"`
 	At    time.Time `json:"at"`
@@ -190,9 +190,9 @@ func (sl *Slot) FollowTemplate(template string, done api.Outcome) {
 	sl.Failures, sl.NotBefore, sl.Probation, sl.SlowCrashes = 0, time.Time{}, 0, 0
 }
 
-// BackOff delays the slot's next task by restart.Backoff(failures, first).
+// BackOff delays the slot's next task by onexit.Backoff(failures, first).
 func (sl *Slot) BackOff(failures int, first time.Duration) {
-	sl.Edit().NotBefore = sl.Service.Store.Now.Add(restart.Backoff(failures, first))
+	sl.Edit().NotBefore = sl.Service.Store.Now.Add(onexit.Backoff(failures, first))
 }
 
 // BackOffLaunch counts a launch that started nothing. The first such launch is retried at once, and further ones

@@ -8,7 +8,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/sizing"
 )
 
@@ -39,12 +39,12 @@ func TestEndOfAPull(t *testing.T) {
 	s := x.up("s")
 	sl := s.AddSlot(1, "")
 	pull := func(kind WantKind) {
-		sl.Pull = &Pull{Slot: sl, Version: s.Current, Ended: func(*Task, restart.Cause, string) {}}
+		sl.Pull = &Pull{Slot: sl, Version: s.Current, Ended: func(*Task, onexit.Cause, string) {}}
 		sl.Pull.Launch(s.Current, x.Cluster.EnsureNode("a", "a"))
 		sl.SetWant(Want{Kind: kind, Version: s.Current})
 	}
 	pull(WantPull)
-	x.expect("its end frees room", x.after(func() { sl.Pull.End(v1.TaskState_TASK_FINISHED, "", restart.Succeeded, "") }).Revive, true)
+	x.expect("its end frees room", x.after(func() { sl.Pull.End(v1.TaskState_TASK_FINISHED, "", onexit.Succeeded, "") }).Revive, true)
 	for _, kind := range []WantKind{WantPull, WantFill} {
 		pull(kind)
 		o := x.after(x.Subscribe)

@@ -92,7 +92,7 @@ type Store struct {
 	Compaction Compaction     // decides when to free the unused capacity of maps and slices
 
 	// WhyNoRecovery returns why the leader would refuse a plain `mezzo recover` for a volume on a silent machine, together with the
-	// command that works instead, if there is one. It returns "" if the recovery is possible. Package relocation sets it.
+	// command that works instead, if there is one. It returns "" if the recovery is possible. Package volumemove sets it.
 	WhyNoRecovery func(*Volume) string
 
 	Sites SiteFacts // set only while a submission or a command is handled

@@ -17,7 +17,7 @@ import (
 	"mezzo/api/mezzo/volumes"
 	"mezzo/api/readable"
 	"mezzo/orchestrator/core/effect"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/sizing"
 )
 
@@ -54,7 +54,7 @@ type TaskRecord struct {
 	Awaits labels.PortList `json:"awaits,omitempty"`
 	// RoutesDigest is the agent's label labels.Routes, or until the first one the digest of the routes of the launch. It is empty
 	// if the task's host names have never changed. FormerRoutes has the routes that its version has given up, and that the task
-	// keeps until another service serves them; see package handover.
+	// keeps until another service serves them; see package sitehandover.
 	RoutesDigest string          `json:"routes_digest,omitempty"`
 	FormerRoutes sites.RouteList `json:"former_routes,omitempty"`
 	// Shim is the problem that the agent's latest status update reports about the task's shim, the process that
@@ -133,11 +133,11 @@ type Task struct {
 	// the tasks of jobs report times.
 	Times labels.Times `json:"-"`
 
-	// Package recovery sets these fields.
+	// Package outage sets these fields.
 	AwaitsDecision bool   `json:"-"` // a failure without retries left has arrived, and Health does not reflect it yet
 	LastCheck      string `json:"-"` // why the health check failed most recently
 
-	RoutesSent time.Time `json:"-"` // when package handover last asked the master to give the task its Routes
+	RoutesSent time.Time `json:"-"` // when package sitehandover last asked the master to give the task its Routes
 
 	// Package resize sets this field.
 	Resize *Resize `json:"-"` // the pending change of the task's size, or nil
@@ -372,7 +372,7 @@ func (t *Task) WasStoppedAsFailed() bool {
 	case t.IsProven() || t.HasBeenReady() && !t.IsUnhealthy():
 		return false
 	}
-	return t.Defect != "" || t.Version.Failure != "" || t.Lifetime() >= restart.GoodRun
+	return t.Defect != "" || t.Version.Failure != "" || t.Lifetime() >= onexit.GoodRun
 }
 
 // ReportAs is like Report, but sets the event's severity. An empty severity means api.SeverityInfo.

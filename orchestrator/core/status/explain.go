@@ -10,8 +10,8 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/readiness"
 	"mezzo/api/mezzo/reasons"
-	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/placement"
+	"mezzo/orchestrator/core/sitehandover"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/volume"
 )
@@ -118,7 +118,7 @@ func retrying(s *state.Service, next string) Message {
 func explainHalt(s *state.Service) (text string, halted bool) {
 	switch d, on, failed := s.Dependency(); {
 	case s.Removed && s.HasActiveSlot():
-		return cmp.Or(handover.Of(s).Explain(), "waits until the services that depend on it have stopped"), true
+		return cmp.Or(sitehandover.Of(s).Explain(), "waits until the services that depend on it have stopped"), true
 	case s.Removed:
 		return "its tasks are stopping", true
 	case s.Stopped():
@@ -267,7 +267,7 @@ func isEnding(t *state.Task) bool { return t.EndAnnounced || t.State == v1.TaskS
 func (f *findings) explainRest(s *state.Service, placer *placement.Placer) Message {
 	isJob := s.Current.Spec.Job != nil
 	needsAgents := s.Current.Spec.Global && (!isJob || len(s.ActiveRuns()) > 0)
-	names := handover.Of(s)
+	names := sitehandover.Of(s)
 	switch scout := s.ScoutFor(s.Current); {
 	case names.IsPending():
 		return Message{Text: names.Explain()}

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"time"
 
-	"mezzo/orchestrator/core/recovery"
+	"mezzo/orchestrator/core/outage"
 	"mezzo/orchestrator/core/state"
 )
 
-// explainRecovery describes why package recovery keeps a replica, or makes one wait. text may be empty, and quotes no program. check
+// explainRecovery describes why package outage keeps a replica, or makes one wait. text may be empty, and quotes no program. check
 // is the output of a failed check, if there is one. blamed is the name of a dependency, if that is the cause.
 func explainRecovery(s *state.Service) (text, check, blamed string) {
-	survey := recovery.Survey{Service: s}
+	survey := outage.Survey{Service: s}
 	var spared []*state.Task
 	for _, sl := range s.Slots {
 		if t := sl.Staying(); t != nil && t.IsSpared() && t.InContact() {

@@ -12,7 +12,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/edits"
-	"mezzo/orchestrator/core/handover"
+	"mezzo/orchestrator/core/sitehandover"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -41,7 +41,7 @@ func summarizeReplicas(s *state.Service) api.State {
 	switch {
 	case r.Phase == state.RollingBack:
 		return api.RollingBack
-	case r.Updating() && !slices.ContainsFunc(s.Slots, isChanging) && handover.Of(s).MayDelayUpdate():
+	case r.Updating() && !slices.ContainsFunc(s.Slots, isChanging) && sitehandover.Of(s).MayDelayUpdate():
 		return api.Waiting
 	case r.Updating():
 		return api.Updating
@@ -95,9 +95,9 @@ func summarizeComplete(s *state.Service) api.State {
 		}
 	}
 	switch { // `mezzo up` must not end while a host name can lead to a service that has given it up.
-	case handover.Of(s).IsPending():
+	case sitehandover.Of(s).IsPending():
 		return api.Waiting
-	case len(handover.FormerNames(s)) > 0, slices.ContainsFunc(s.LiveTasks(), (*state.Task).AwaitsRoutes):
+	case len(sitehandover.FormerNames(s)) > 0, slices.ContainsFunc(s.LiveTasks(), (*state.Task).AwaitsRoutes):
 		return api.Updating
 	}
 	return word

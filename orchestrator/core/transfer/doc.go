@@ -1,5 +1,5 @@
 // Package transfer brings groups of volumes to an agent: it moves them, restores them from snapshots, or returns to copies
-// that were set aside. It decides which step comes next. Package relocation gives it a World, which knows tasks and agents.
+// that were set aside. It decides which step comes next. Package volumemove gives it a World, which knows tasks and agents.
 //
 //	           placing   copying              preparing   stopping   finishing           installing   starting
 //	move       offer     take, fetch, again   waits       tasks end  take, fetch         install      commit

@@ -9,7 +9,7 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/orchestrator/core/effect"
-	"mezzo/orchestrator/core/restart"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/state"
 )
 
@@ -115,7 +115,7 @@ func TaskRuns(t *state.Task) {
 
 // TaskEnded frees the volumes of an ended task from its agent, if it is certain that they have no data. It keeps the
 // replica there if the task may have written to an anonymous volume unseen.
-func TaskEnded(t *state.Task, cause restart.Cause) {
+func TaskEnded(t *state.Task, cause onexit.Cause) {
 	store := t.Store()
 	endUnreported(t)
 	for _, name := range t.Volumes() {

@@ -1,5 +1,5 @@
 // Package volume has the rules that bind data to an agent: when a volume gets its agent, which services must stay together, and
-// which tasks may write. It connects the volumes with their snapshots. Package relocation brings them to another agent.
+// which tasks may write. It connects the volumes with their snapshots. Package volumemove brings them to another agent.
 //
 //mezzo:pure package
 package volume

@@ -14,7 +14,7 @@ import (
 
 // The core does not know which programs form a quorum. Its members may be the replicas of one service, with named or anonymous
 // volumes, or separate services. So every replica that writes to data counts as a member, together with all others of its project.
-// Package relocation stops them one at a time, and keeps those on different machines that belong apart.
+// Package volumemove stops them one at a time, and keeps those on different machines that belong apart.
 
 // HasData reports whether a task belongs to a service that runs for ever, and writes to files that outlive it.
 func HasData(t *state.Task) bool { return t.Version.Interruptible && len(t.Writes()) > 0 }

@@ -3,12 +3,12 @@ package workload
 import (
 	"time"
 
-	"mezzo/orchestrator/core/handover"
+	"mezzo/orchestrator/core/sitehandover"
 	"mezzo/orchestrator/core/state"
 )
 
 // Services that are removed together stop in the reverse order of their start, so that an app can finish its work
-// with its database. A removed service also waits until another service serves its host names; see package handover. A removed
+// with its database. A removed service also waits until another service serves its host names; see package sitehandover. A removed
 // service that waits keeps its slots, but starts no task.
 
 // orderTime limits the wait of a removed service, because a task may hang, and versions may form a cycle. A longer grace period
@@ -30,7 +30,7 @@ func dropWants(s *state.Service) {
 	}
 }
 
-func reconcileRemoved(s *state.Service, names handover.Handover) {
+func reconcileRemoved(s *state.Service, names sitehandover.Handover) {
 	if !names.IsPending() && !waitsForRemoved(s) {
 		s.RetireSlots(func(*state.Slot) bool { return true })
 	}
@@ -45,7 +45,7 @@ func waitsForRemoved(s *state.Service) bool {
 	}
 	for _, other := range s.Parent.Services {
 		if other.Removed && other.DependsOn(s) && !hasStopped(other) {
-			return !s.MissesDeadline(s.RemovedAt.Add(orderTime)) || handover.Of(other).IsPending()
+			return !s.MissesDeadline(s.RemovedAt.Add(orderTime)) || sitehandover.Of(other).IsPending()
 		}
 	}
 	return false

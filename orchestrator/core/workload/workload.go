@@ -14,15 +14,15 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/effect"
-	"mezzo/orchestrator/core/handover"
 	"mezzo/orchestrator/core/lifecycle"
-	"mezzo/orchestrator/core/order"
-	"mezzo/orchestrator/core/recovery"
+	"mezzo/orchestrator/core/onexit"
+	"mezzo/orchestrator/core/outage"
 	"mezzo/orchestrator/core/resize"
-	"mezzo/orchestrator/core/restart"
 	"mezzo/orchestrator/core/rollout"
+	"mezzo/orchestrator/core/sitehandover"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
+	"mezzo/orchestrator/core/stopfirst"
 	"mezzo/orchestrator/core/volume"
 )
 
@@ -39,7 +39,7 @@ type Kind interface {
 	// Replicas returns effect.Launch.Replicas for a task of a version.
 	Replicas(v *state.Version) int
 	// TaskEnded applies the restart policy to a task that has left its slot.
-	TaskEnded(t *state.Task, end restart.End)
+	TaskEnded(t *state.Task, end onexit.End)
 }
 
 // Controller is the state.Controller of a service or a job of a project.
@@ -61,7 +61,7 @@ func (c *Controller) Reconcile() {
 		rollout.AwaitDependencies(s)
 		volume.ChooseHost(s, rollout.Prevailing(s))
 	}
-	names := handover.Of(s)
+	names := sitehandover.Of(s)
 	switch {
 	case s.Removed:
 		reconcileRemoved(s, names)
@@ -75,7 +75,7 @@ func (c *Controller) Reconcile() {
 		c.kind.FitSlots()
 		sweep(s)
 		c.kind.Advance()
-		order.MakeWay(s)
+		stopfirst.MakeWay(s)
 	}
 	s.NoteStops()
 	noteGap(s)
@@ -149,7 +149,7 @@ func (c *Controller) TaskUpdated(t *state.Task, update *v1.TaskStatus) {
 	switch {
 	case state.IsLive(update.GetState()):
 		lifecycle.Live(t, update)
-		recovery.NoteCheck(t, update)
+		outage.NoteCheck(t, update)
 	case state.IsLost(update.GetState()):
 		lifecycle.Lose(t, update)
 	case lifecycle.UnknownToMaster(update) && t.Binding():
@@ -159,12 +159,12 @@ func (c *Controller) TaskUpdated(t *state.Task, update *v1.TaskStatus) {
 			t.Slot.Edit().Left = t.Agent // The replicas spread again after the boot.
 		}
 		if labels.ReasonOf(update) == reasons.MachineShutdown {
-			recovery.Interrupt(t.Slot, t.Agent)
+			outage.Interrupt(t.Slot, t.Agent)
 		}
 		cause, message := lifecycle.CauseOf(t, update), update.GetMessage()
 		lifecycle.Learn(t, update, cause)
-		if cause == restart.Succeeded && shouldHaveServed(t) {
-			cause, message = restart.Failed, strings.TrimPrefix(message+"; "+endedEarly, "; ")
+		if cause == onexit.Succeeded && shouldHaveServed(t) {
+			cause, message = onexit.Failed, strings.TrimPrefix(message+"; "+endedEarly, "; ")
 		}
 		lifecycle.End(t, update.GetState(), message, cause)
 	}
@@ -172,7 +172,7 @@ func (c *Controller) TaskUpdated(t *state.Task, update *v1.TaskStatus) {
 
 func (c *Controller) TaskResized(*state.Task) {}
 
-func (c *Controller) TaskEnded(t *state.Task, end restart.End, _ string) {
+func (c *Controller) TaskEnded(t *state.Task, end onexit.End, _ string) {
 	if s := c.service; mayHaveMigrated(t, end) {
 		s.Store.NoteMigration(s.Project, s.Name)
 	}
@@ -186,8 +186,8 @@ func (c *Controller) TaskEnded(t *state.Task, end restart.End, _ string) {
 
 // mayHaveMigrated reports whether restored data can lack the work of an ended task. A migration that has ended halfway counts too,
 // because it is a likely reason for the restore. A command counts only if it has completed, because it may be a worker.
-func mayHaveMigrated(t *state.Task, end restart.End) bool {
-	completed := end.Cause == restart.Succeeded && !t.Stopping // A worker may exit with 0 when it is stopped.
+func mayHaveMigrated(t *state.Task, end onexit.End) bool {
+	completed := end.Cause == onexit.Succeeded && !t.Stopping // A worker may exit with 0 when it is stopped.
 	kind := t.Spec().Kind()
 	return kind.MayMigrate() && completed || kind == spec.Migration && end.Ran
 }
