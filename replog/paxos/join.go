@@ -127,5 +127,6 @@ func (c *Core) handleWelcome(m Message) {
 		return
 	}
 	c.join(m.Ensemble, m.Members)
+	c.adoptLineage(m)
 	c.fetchIfBehind(m)
 }

@@ -92,28 +92,34 @@ func (l Lineage) denies(other Lineage, chosen uint64) bool {
 	})
 }
 
-// hasForgotten reports whether l has dropped every seal with which it could be compared to other.
-func (l Lineage) hasForgotten(other Lineage) bool {
-	return len(l) == maxSeals*sealBytes && l.first().position() >= other.end()
+// isBeyond reports whether l lacks every seal with which it could be compared to other. It has dropped them, or it has begun
+// later, in a log that had none. A log without any seal has not parted, because a restored quorum would have written one.
+func (l Lineage) isBeyond(other Lineage) bool {
+	return other != origin && l.first().position() >= other.end()
 }
 
 // hasParted reports whether the sender of m and this replica may have chosen different entries.
 //
-// If one of them is too many terms behind to tell, it is either a replica that was away, or one of a restored quorum. It may follow
+// If one of them is too far behind to tell, it is either a replica that was away, or one of a restored quorum. It may find and follow
 // a leader, whose election shows that the newer log has a quorum, but the two don't elect one together.
 func (c *Core) hasParted(m Message) bool {
 	own := c.state.Lineage
 	switch {
 	case own == m.Lineage, own == "", m.Lineage == "":
 		return false
-	case m.Lineage.hasForgotten(own):
-		return m.Type != Accept
+	case own.denies(m.Lineage, c.state.Chosen), m.Lineage.denies(own, m.Chosen):
+		return true
+	case m.Type == Hello, m.Type == Accepted:
+		return false
 	}
-	return own.hasForgotten(m.Lineage) || own.denies(m.Lineage, c.state.Chosen) || m.Lineage.denies(own, m.Chosen)
+	return own.isBeyond(m.Lineage) || m.Lineage.isBeyond(own) && m.Type != Accept
 }
 
 // adoptLineage takes over the lineage of m if that is newer. It is saved with the entries that m brings.
 func (c *Core) adoptLineage(m Message) {
+	if c.state.Lineage == "" && m.Chosen < c.state.Chosen { // there may be seals in between
+		return
+	}
 	if m.Lineage.end() > c.state.Lineage.end() {
 		c.setLineage(m.Lineage)
 	}
