@@ -42,7 +42,7 @@ export function Explanation({ framework, brief }: { framework: string; brief?: b
                 </ul>
               </div>
             ))}
-            <Command text={shell("mezzo", "explain", framework)} />
+            <Command text={shell("mezzo", "frameworks", "explain", framework)} />
           </div>
           {holders.length > 0 && (
             <Table
