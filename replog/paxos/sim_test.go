@@ -103,7 +103,7 @@ type sim struct {
 	begin   uint64
 
 	proposedAt map[string]Ballot // kind and data → the ballot of the leader that appended it
-	recoveries int // how often an ensemble of several members was recovered
+	recoveries int               // how often an ensemble of several members was recovered
 }
 
 // newSim starts empty replicas with the addresses "a", "b" and so on. All of them contend.

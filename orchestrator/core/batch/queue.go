@@ -85,7 +85,7 @@ func NewQueue(store *state.Store, placer *placement.Placer, planner claims.Plann
 		return json.Unmarshal(data, ended[len(ended)-1])
 	}, defaultsKind, queue.TableKind, "array", "result")
 	for _, r := range ended {
-		r.Recorded = state.Latest(r.Recorded, r.Shown.Ended)
+		r.convert()
 	}
 	slices.SortStableFunc(ended, func(a, b *result) int { return a.Recorded.Compare(b.Recorded) })
 	for _, r := range ended {
@@ -139,12 +139,7 @@ func (q *Queue) Enter(s *state.Service) state.Controller {
 	o.join()
 	q.await(o)
 	q.addName(o)
-	if is := o.shownPreemptible(); is != s.OneOff.Shown.Preemptible { // An earlier release has written the record.
-		o.edit().Shown.Preemptible = is
-		if a != nil {
-			q.editArray(a).Shown.Preemptible = s.Current.Preemptible()
-		}
-	}
+	o.convertShown()
 	return rules
 }
 

@@ -19,7 +19,7 @@ type result struct {
 	Shown   api.OneOff `json:"shown"`
 	Element bool       `json:"element,omitempty"` // the job was in an array
 	// Recorded is when the scheduler learned of the end. The retention begins then, so that no result expires during an outage.
-	// Old records lack it; NewQueue then takes the end.
+	// Old records lack it; see convert.
 	Recorded time.Time `json:"recorded,omitzero"`
 }
 
