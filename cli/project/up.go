@@ -42,7 +42,8 @@ both image and build gets the published image if there is one, unless its pull_p
 
 It asks before a probable mistake: if a variable is not set, a secret would get another value from a local
 file, a password would become public, your Git clone lacks the deployed commit, the project comes from an
-unrelated directory, a service would start without its data, or a volume would get a second writer.
+unrelated directory, a service would start without its data, a volume would get a second writer, a service
+would no longer be restarted, or its only replica would stop for lack of capacity.
 Without a terminal it fails instead, and names the flag that you need. --dry-run only shows the questions.
 
 With SERVICE it runs only these services and those that they depend on. The others are not changed.`

@@ -44,6 +44,7 @@ import (
 //	fussy   exits with 1 after 2 s with less than 200 MiB
 //	lazy    listens after 20 s           deaf    listens only on loopback
 //	mute    never listens                bare    lacks the program of its check
+//	typo    is pulled, but lacks its command
 //	vol     has a VOLUME; see anonymous_test.go
 //	tag     is in the registry, and runs as the image that was pushed there; see image_test.go
 type world struct {
@@ -451,6 +452,10 @@ func (w *world) start(p *process) {
 			takes = time.Hour
 		}
 		w.after(takes, func() { w.end(p, v1.TaskState_TASK_FINISHED, 0, pulled) })
+		return
+	}
+	if image == "typo" {
+		w.end(p, v1.TaskState_TASK_FAILED, v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED, "no such command")
 		return
 	}
 	if !strings.HasPrefix(image, "vol") && slices.ContainsFunc(p.Volumes, func(v effect.Volume) bool { return v.InImage != "" }) {

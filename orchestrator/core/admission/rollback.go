@@ -204,8 +204,8 @@ func returnService(p *proposal.Proposal, way *release.Return, k *release.Kept) {
 	case change.Action == api.Update:
 		change.Notes = stopfirst.Notes(s, k.Spec, s.Current.Spec.Rollback.Order)
 	}
-	if remembered && way.Why != "" && s.HasRun(v, false /* asked */) && !s.HasRun(v, true /* asked */) {
-		p.Refuse(errs.Conflict, "", "the earlier command of %s would run a second time", name)
+	if remembered && way.Why != "" && s.WasInterrupted(v) {
+		p.Refuse(errs.Conflict, "", "the earlier version of %s would run again, and %s", name, release.MayBeMigration)
 	}
 	stops := mayRepeat || way.Why != "" && s.Stopped()
 	p.Add(change, func() {

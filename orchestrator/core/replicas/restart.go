@@ -45,7 +45,7 @@ func applyRestartPolicy(t *state.Task, end onexit.End) {
 	if r.Done == "" {
 		r.Restarts++
 	}
-	if d.Crash {
+	if d.Crash && !d.Final { // A command that a user repeats is judged as in its first run.
 		beginProbation(sl, t)
 	}
 	if t.Shim != "" { // The shim has ended the task, which says nothing about its version.

@@ -141,6 +141,8 @@ func failUpdate(s *state.Service, why string) {
 	case s.Store.Releases.WhyNoReturn(s, s.Stable()) != "":
 		finish(s, state.Paused, fmt.Sprintf("%s; the update is paused, because %s: run %s, or `mezzo up` to go on",
 			why, s.Store.Releases.WhyNoReturn(s, s.Stable()), rollbackCommand(s)))
+	case s.WasInterrupted(s.Stable()):
+		Fail(s, why+"; there is no rollback, because the earlier command must not run twice")
 	default:
 		rollBack(s, why)
 	}

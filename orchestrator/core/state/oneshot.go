@@ -9,12 +9,11 @@ import (
 
 // This file makes sure that no rollback repeats a command. Suppose that migration 1 has succeeded, and migration 2
 // fails halfway. A plain rollback would run migration 1 again, on data that migration 2 has changed. The rule
-// covers every task for which spec.Service.OneShot is true, and any other task that has completed and is not
+// covers every task that is not restarted after a failure, and any other task that has completed and is not
 // restarted.
 //
-// The scheduler can't know whether `restart: "no"` describes a command or a server. Such a service therefore gets
-// slots like a server, and `mezzo up` does not wait for it to exit. Each slot remembers, in SlotRecord.Ran, how
-// each version's command ended in it.
+// A plain command, or a service with `restart: "no"`, gets slots like a server, and `mezzo up` does not wait for it
+// to exit. Each slot remembers, in SlotRecord.Ran, how each version's command ended in it.
 
 // Remember records the outcome of the task's command in SlotRecord.Ran. It drops the entries of versions that are no
 // longer kept. It does nothing for jobs, which keep their own results, or for a retired slot.
@@ -33,8 +32,8 @@ func (t *Task) Remember(outcome api.Outcome) {
 	r.Ran[t.Version.command()] = outcome
 }
 
-// hasFailedForGood reports whether the slot has given up after a command that only a user may repeat.
-func (sl *Slot) hasFailedForGood() bool {
+// HasFailedForGood reports whether the slot has given up after a command that only a user may repeat.
+func (sl *Slot) HasFailedForGood() bool {
 	failed := func(v *Version) bool { return v.Template == sl.Template && sl.Ran[v.command()] == api.GaveUp }
 	return sl.Done == api.GaveUp && slices.ContainsFunc(sl.Service.Versions, failed)
 }
@@ -63,6 +62,11 @@ func (s *Service) HasRun(v *Version, asked bool) bool {
 		return v.Schedule == nil
 	}
 	return s.HasActiveSlot() && !slices.ContainsFunc(s.Slots, func(sl *Slot) bool { return !sl.Retired && sl.EarlierEnd(v, asked) == "" })
+}
+
+// WasInterrupted reports whether the scheduler has stopped the command of v, so that only a user's rollback starts it again.
+func (s *Service) WasInterrupted(v *Version) bool {
+	return s.HasRun(v, false /* asked */) && !s.HasRun(v, true /* asked */)
 }
 
 // HasCompleted reports whether a slot remembers that the version's command has succeeded and is not to be restarted.

@@ -291,13 +291,13 @@ func (t *Task) SetEnd(last v1.TaskState, message string) {
 }
 
 // Stop kills the task on purpose, and tells users why in an event. It does nothing if the task is already stopping,
-// or if the service must keep its tasks (see Service.KeepsTasks) and the slot is not retired. A one-shot command is
-// remembered as interrupted, so that an automatic rollback does not run it again.
+// or if the service must keep its tasks (see Service.KeepsTasks) and the slot is not retired. A command that is not
+// restarted after a failure is remembered as interrupted, so that an automatic rollback does not run it again.
 func (t *Task) Stop(why string) {
 	if t.Stopping || t.Service().KeepsTasks() && !t.Slot.Retired {
 		return
 	}
-	if t.Spec().OneShot() {
+	if !t.Spec().RestartsAfterFailure() {
 		t.Remember(api.InProgress)
 	}
 	t.DropResize()

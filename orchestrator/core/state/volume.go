@@ -268,7 +268,7 @@ func (v *Volume) MarkUsersDirty() {
 func (v *Volume) RetryUsers() {
 	for _, s := range SortedServices(v.Users) {
 		for _, sl := range s.Slots {
-			if !sl.hasFailedForGood() {
+			if !sl.HasFailedForGood() {
 				sl.Retry()
 			}
 		}

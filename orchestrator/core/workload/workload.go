@@ -226,10 +226,12 @@ func onlyRunFailed(s *state.Service) bool {
 	return s.Current.Schedule == nil && s.DecisiveRun().GaveUp()
 }
 
-// Retry ends the back-off of all slots, and runs a failed job without a schedule again.
+// Retry ends the back-off of all slots, and runs a failed job without a schedule again. It does not repeat a failed command that a
+// rollout is about to replace, which would otherwise run while that rollout waits for its dependencies.
 func Retry(s *state.Service) {
 	for _, sl := range s.Slots {
-		if !sl.Retired {
+		isReplaced := s.Rollout.InProgress() && sl.Template != s.Current.Template && sl.HasFailedForGood()
+		if !sl.Retired && !isReplaced {
 			sl.Retry()
 		}
 	}
