@@ -29,7 +29,7 @@ func (h *handOver) check(ctx context.Context, op *cmdutil.Operator) error {
 	if !h.adopt {
 		return nil
 	}
-	return op.Client.RequireCurrent(ctx, "it can't hand webhooks over")
+	return op.Client.RequireCurrent(ctx, "can't hand webhooks over")
 }
 
 // offerInAllTeams is offer for each team, because an admin or an operator can add a webhook without being a member.

@@ -339,7 +339,7 @@ func (u *upper) submit(ctx context.Context) (*services.Plan, error) {
 func (u *upper) explainPlanError(ctx context.Context, err error) error {
 	all := u.file.Project.Services
 	if i := slices.IndexFunc(all, func(s spec.Service) bool { return s.IsPlain() }); i >= 0 && errors.Is(err, errs.Invalid) {
-		old := u.op.Client.RequireCurrent(ctx, "it can't run "+all[i].Name+" without `restart`, such as `restart: on-failure`")
+		old := u.op.Client.RequireCurrent(ctx, "needs a `restart` for "+all[i].Name+", such as `restart: always`")
 		if errors.Is(old, errs.Unsupported) {
 			return old
 		}

@@ -149,7 +149,7 @@ func (v projectVariables) store(ctx context.Context, all map[string]variable, le
 	call := &master.Call{Type: master.Call_PUT_SECRET.Enum(), PutSecret: puts[0]}
 	if len(puts) > 1 {
 		call = &master.Call{Type: master.Call_PUT_SECRETS.Enum(), PutSecrets: puts}
-		if err := v.op.Client.RequireCurrent(ctx, "it can't store several variables together"); err != nil {
+		if err := v.op.Client.RequireCurrent(ctx, "can't store several variables together"); err != nil {
 			return err
 		}
 	}

@@ -163,7 +163,7 @@ func (f *policyFlags) commands(ctx context.Context, op *cmdutil.Operator, names 
 
 // confirmPolicies asks the user if some commands would delete existing snapshots sooner.
 func confirmPolicies(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, commands []services.SnapshotCommand) error {
-	if err := op.Client.RequireCurrent(ctx, "it can't tell whether the policy deletes snapshots"); errors.Is(err, errs.Unsupported) {
+	if err := op.Client.RequireCurrent(ctx, "can't tell whether the policy deletes snapshots"); errors.Is(err, errs.Unsupported) {
 		op.Progress("warning: %s", errs.Text(err)) // Volumes must be able to get a policy during an upgrade.
 		return nil
 	} else if err != nil {
