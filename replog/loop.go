@@ -36,6 +36,7 @@ type loop struct {
 	fetchSlots chan struct{}    // semaphore that limits concurrent answers to Fetch
 	reported   map[string]bool  // texts that reportProblem has already logged
 	problem    string           // the latest disk or peer problem; shown by Status
+	refused    string           // the address of the replica that problem is about, or ""
 	conflict   conflict         // the latest replica that was refused for its tick or its lineage; shown by Status
 	candidates candidates       // the replicas that may get a vote
 	// membersSince identifies the membership from which updatePeers last computed the target number of voters.
@@ -164,6 +165,10 @@ func (lp *loop) receive(m paxos.Message) {
 		lp.tick()
 	}
 	lp.core.Step(m)
+	if lp.refused != "" && m.Addr == lp.refused && m.Ensemble != (paxos.ID{}) && m.Ensemble == lp.core.State().Ensemble { // it has joined
+		lp.refused, lp.problem = "", ""
+		clear(lp.reported)
+	}
 }
 
 // maxBatchBytes is the amount of entry data after which drainInbox stops. It keeps the resulting save
@@ -269,7 +274,8 @@ func (lp *loop) peerAt(ctx context.Context, addr string) *peer {
 // partedProblem is the same on both sides, because neither knows which log the operator wants to keep.
 const partedProblem = "this log and the one at %q have different changes, because a majority of the masters went back to old disks. " +
 	"To keep the changes since that restore, stop each master that was not restored, and remove the directory log in its work_dir. " +
-	"To keep the changes before it instead, stop all masters, and run `mezzo admin replog recover` on one that was not restored"
+	"To keep the changes before it instead, stop all masters, " +
+	"and run `mezzo admin replog recover --accept-loss --dir=WORK_DIR` on one that was not restored"
 
 // reportRefused explains to the operator why a replica can't work together with this one.
 func (lp *loop) reportRefused(m paxos.Message) {
@@ -289,14 +295,14 @@ func (lp *loop) reportRefused(m paxos.Message) {
 		text = fmt.Sprintf("the replica at %q was started for %d masters, this one for %d: start both with the same list",
 			m.Addr, m.Voters, lp.log.Voters())
 	}
-	lp.reportProblem(text)
+	lp.reportProblem(m.Addr, text)
 }
 
-// reportProblem logs a problem with other replicas, each text once, and shows it in Status.
-func (lp *loop) reportProblem(text string) {
+// reportProblem logs a problem with the replica at addr, each text once, and shows it in Status.
+func (lp *loop) reportProblem(addr, text string) {
 	if !lp.reported[text] && len(lp.reported) < maxPeers {
 		lp.reported[text] = true
-		lp.problem = text
+		lp.refused, lp.problem = addr, text
 		lp.log.deps.Log.Error("refused a replica that can't work together with this one", "reason", text)
 	}
 }

@@ -56,6 +56,7 @@ func TestRecover(t *testing.T) {
 			return strings.Contains(s.GetProblem(), "recovered without this replica")
 		})
 	}
+	e.awaitStatus(survivor, "the survivor to report them", func(s *api.StatusReply) bool { return s.GetProblem() != "" })
 	end = appendAll(t, term, "three")
 
 	// With empty directories they become voters again and copy all three entries.
@@ -65,6 +66,9 @@ func TestRecover(t *testing.T) {
 		e.start(k)
 	}
 	e.awaitStatus(survivor, "three members", func(s *api.StatusReply) bool { return countVoters(s) == 3 })
+	if s, err := e.nodes[survivor].log.Status(t.Context()); err != nil || s.GetProblem() != "" {
+		t.Errorf("after all have joined, the survivor reports %q, %v", s.GetProblem(), err)
+	}
 	for _, n := range e.nodes {
 		if got := contents(t, n.log, end); len(got) != 3 {
 			t.Errorf("%s reads %q, want 3 entries", n.addr, got)

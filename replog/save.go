@@ -85,7 +85,7 @@ func (lp *loop) handleSaved() {
 		default:
 			lp.stalled, lp.retryAt = true, time.Now().Add(time.Second)
 			if text := fmt.Sprintf("can't write: %s", errs.Text(err)); text != lp.problem {
-				lp.problem = text
+				lp.refused, lp.problem = "", text
 				lp.log.deps.Log.Error("can't write to the log's disk; retrying", "err", err)
 			}
 			// Only a full disk is worth retrying soon. After any other error the WAL has stopped, and

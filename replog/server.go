@@ -57,7 +57,7 @@ func (s *server) Deliver(stream api.Replica_DeliverServer) error {
 func (s *server) admit(ctx context.Context, first *api.Message) error {
 	sender := fmt.Sprintf("the replica at %.100q", first.GetAddr())
 	if err := features.Replicas.CheckPeer(first.GetFeatures(), sender, "upgrade this master"); err != nil {
-		_ = s.l.do(ctx, func(lp *loop) { lp.reportProblem(errs.Text(err)) })
+		_ = s.l.do(ctx, func(lp *loop) { lp.reportProblem("", errs.Text(err)) })
 		return err
 	}
 	if err := checkTick(first, s.l.cfg.Tick); err != nil {

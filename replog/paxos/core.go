@@ -36,6 +36,7 @@ type Core struct {
 	// savedChosen is state.Chosen as of the last Ready that contained state. Ready saves the state
 	// again when Chosen is far beyond it, so that a restart reads only a short part of the log.
 	savedChosen uint64
+	savedAt     uint64 // the tick of that Ready
 	// accepted holds the entries that are accepted and not known to be chosen. All are at
 	// state.Chosen or above, at ballots not above state.Promised.
 	accepted entrySet
@@ -308,11 +309,14 @@ func (c *Core) Ready() Ready {
 	if len(c.out.Entries) > 0 && c.state.Chosen > c.savedChosen+uint64(c.cfg.WindowLength) {
 		c.unsaved = true
 	}
+	if len(c.out.Entries) > 0 && c.now > c.savedAt { // at most once per tick
+		c.saveChosen()
+	}
 	r := c.out
 	c.out = Ready{}
 	if c.unsaved {
 		s := c.state
-		r.State, c.unsaved, c.savedChosen = &s, false, s.Chosen
+		r.State, c.unsaved, c.savedChosen, c.savedAt = &s, false, s.Chosen, c.now
 	}
 	r.Chosen, r.Begin = c.state.Chosen, c.state.Begin
 	return r

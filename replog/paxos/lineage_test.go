@@ -90,3 +90,18 @@ func TestLineagesWithoutCommonSeal(t *testing.T) {
 		}
 	}
 }
+
+// A replica that is killed must know from its disk what was chosen, or it can't notice that the others have lost it.
+func TestChosenIsSavedWithEntries(t *testing.T) {
+	b := replicaWith("b", State{Chosen: 1, Lineage: origin})
+	for p := uint64(1); p < 4; p++ {
+		b.Tick(p)
+		b.Step(Message{
+			Type: Accept, From: ID{'a'}, Addr: "a", Ensemble: ID{1}, Ballot: firstBallot, Chosen: p, Low: p,
+			Entries: []Entry{{Position: p, Ballot: firstBallot, Kind: Data}},
+		})
+		if s := b.Ready().State; p > 1 && (s == nil || s.Chosen != p) {
+			t.Errorf("entry %d is saved with the state %+v", p, s)
+		}
+	}
+}
