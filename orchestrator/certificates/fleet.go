@@ -244,7 +244,7 @@ func (f *fleet) readLog(ctx context.Context, agentID string, q ingress.LogQuery)
 	case err != nil:
 		return sites.Log{}, fmt.Errorf("the agent gives no log: %s: %w", printable(errs.Text(err), 300), errs.Unavailable)
 	case report.Log == nil:
-		return sites.Log{}, fmt.Errorf("the agent keeps no log of sites; upgrade it: %w", errs.Unsupported)
+		return sites.Log{}, fmt.Errorf("the agent keeps no log of sites: %w", errs.Unsupported)
 	}
 	return *report.Log, nil
 }

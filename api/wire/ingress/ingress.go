@@ -89,5 +89,5 @@ type Report struct {
 	Process   string                    `json:"process,omitempty"`
 	Requests  map[string]sites.Requests `json:"requests,omitempty"`  // by the site's name
 	Evictions uint64                    `json:"evictions,omitempty"` // as in sites.Proxy
-	Log       *sites.Log                `json:"log,omitempty"`       // the answer to Sync.Log; an agent of 0.3.0 gives none
+	Log       *sites.Log                `json:"log,omitempty"`       // the answer to Sync.Log
 }
