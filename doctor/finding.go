@@ -58,6 +58,7 @@ const (
 
 	// In the findings about one volume, VOLUME and TEAM are replaced by their names.
 	fixSnapshot    = "Then run `mezzo volumes snapshot VOLUME --team TEAM`."
+	fixRetry       = "mezzo tries again within an hour, or at once after `mezzo volumes protect --reset VOLUME --team TEAM`."
 	fixDisposable  = "If the data is disposable, run `mezzo volumes protect --off VOLUME --team TEAM`, or use --all."
 	fixVolumeError = "Remove the cause that the message names; see docs/guides/snapshots.md. " + fixSnapshot
 	fixOwnMachine  = "If the team can use no other machine, an admin can start or add one, or set a bucket with " +

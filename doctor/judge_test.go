@@ -336,6 +336,17 @@ func TestAdviceForVolumes(t *testing.T) {
 	}
 }
 
+func TestFixOfDefaultSnapshotsTakesNoManualOne(t *testing.T) {
+	for _, state := range []views.VolumeProtection{views.VolumeNoSpace, views.VolumeNoFreezer, views.VolumeOverdue, views.VolumeAtRisk} {
+		w := newWorld()
+		withVolume(views.Volume{Name: "v", Team: "shop", Protection: state, ByDefault: true})(w)
+		fix := Judge(w.Facts, nil).Findings[0].Fix
+		if strings.Contains(fix, "volumes snapshot v") || !strings.Contains(fix, "`mezzo volumes protect --reset v --team shop`") {
+			t.Errorf("%s: got %q", state, fix)
+		}
+	}
+}
+
 func seenBy(r Report, name string) string {
 	for _, c := range r.Checks {
 		if c.Name == name {

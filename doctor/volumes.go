@@ -73,6 +73,9 @@ func (j *judge) failingVolume(title string, v *views.Volume) {
 	} else if v.Protection == views.VolumeOwnMachine {
 		fix = fixOwnMachine
 	}
+	if v.ByDefault { // A manual snapshot would ignore the budget, and outlive the volume.
+		fix = strings.Replace(fix, fixSnapshot, fixRetry, 1)
+	}
 	at := len(j.findings)
 	if j.add(Warning, id, "", v.ID, "%s: %s", title, why); at < len(j.findings) {
 		j.findings[at].Fix = strings.NewReplacer("VOLUME", line(v.Name, 200), "TEAM", line(v.Team, 200)).Replace(fix)
