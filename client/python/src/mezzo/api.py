@@ -3444,8 +3444,8 @@ class Operations:
         request = Request("POST", "/acls/test", body=body)
         return cast('AccountsAnswer', self.transport.json(request))
 
-    def take_backup(self) -> bytes:
-        """Download a backup."""
+    def take_unencrypted_backup(self) -> bytes:
+        """Download a backup, with all keys and secrets in clear text."""
         request = Request("POST", "/backup")
         return self.transport.read(request)
 
