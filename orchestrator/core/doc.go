@@ -37,11 +37,11 @@
 // Only a controller does: replicas, jobs or batch. Its slot wants a new task, and it stops the old one. The other packages each
 // answer one of its questions:
 //
-//	rollout         Is it this slot's turn, and has the update failed?
-//	stopfirst       Must the old task end before the new one starts?
-//	sitehandover    Must the old task stay, because its host name has no other server yet?
-//	outage          Would a new task help, or is a dependency down?
-//	onexit          A task has ended: does another follow, and when?
+//   - rollout: Is it this slot's turn, and has the update failed?
+//   - stopfirst: Must the old task end before the new one starts?
+//   - sitehandover: Must the old task stay, because its host name has no other server yet?
+//   - outage: Would a new task help, or is a dependency down?
+//   - onexit: A task has ended: does another follow, and when?
 //
 // Package volumemove stops a task while its volume moves or its agent is drained, and stopfirst one whose volume another service
 // waits for. Both leave the replacement to the controller.

@@ -265,7 +265,9 @@ func (t *taking) freeze(ctx context.Context) error {
 
 // commit writes a volume's directories and its manifest.
 func (t *taking) commit(ctx context.Context, v *volume) (volumes.Snapshot, error) {
-	about := volumes.Snapshot{Point: t.Point, Time: t.time.UTC().Round(0), Pause: t.pause, Data: v.Data, Descent: v.Descent, Default: t.Default}
+	about := volumes.Snapshot{
+		Point: t.Point, Time: t.time.UTC().Round(0), Pause: t.pause, Data: v.Data, Descent: v.Descent, Default: t.Default,
+	}
 	s, err := v.to.Commit(ctx, v.listing.each, about, t.Consistency == volumes.Live)
 	if err == nil {
 		v.listing.save(v.statePath)

@@ -61,7 +61,7 @@ func Why(old *state.Task, next *state.Version) Reason {
 func StopsFirst(old *state.Task, next *state.Version) bool { return Why(old, next) != None }
 
 // EndsOverlap reports whether old must stop at once, because its successor was launched beside it although old should have stopped
-// first. That happens if a lost task returns, and after a leader of release 0.3.0. old may otherwise stay until the successor has
+// first. That happens if a lost task returns. old may otherwise stay until the successor has
 // proven itself, unless its own version forbids an overlap, or the agent holds the successor back for old.
 func EndsOverlap(old, successor *state.Task) bool {
 	heldBack := successor.Running.IsZero() && len(contested(old, successor.Version)) > 0

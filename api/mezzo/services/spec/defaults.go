@@ -38,7 +38,7 @@ func (s *Service) setPolicies() {
 		s.DependsOn[i].Until = cmp.Or(s.DependsOn[i].Until, Started)
 	}
 	order := StartFirst
-	if s.Task.Exclusive() || s.forbidsOverlap() || s.OneShot() && s.Job == nil {
+	if s.Task.Exclusive() || s.forbidsOverlap() || !s.RestartsAfterFailure() && s.Job == nil {
 		order = StopFirst
 	}
 	s.Update.setDefaults(order, Rollback)

@@ -237,7 +237,7 @@ type Update struct {
 	Parallelism int `json:"parallelism,omitempty"`
 	// Delay is the wait between two batches.
 	Delay Duration `json:"delay,omitempty"`
-	// Order defaults to StartFirst, or to StopFirst if Task.Exclusive or if the task is never restarted. StartFirst is
+	// Order defaults to StartFirst, or to StopFirst if Task.Exclusive or if no failure is restarted. StartFirst is
 	// invalid with a writable volume, and if Service.AtMostOnce is set to true.
 	Order Order `json:"order,omitempty"`
 	// Monitor is how long a new task must stay up, and healthy if it has a check, to count as good. Default: 5s.
