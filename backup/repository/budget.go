@@ -14,7 +14,7 @@ import (
 func (s *Server) shed(ctx context.Context, all *settings) {
 	agents, _ := s.deps.Masters.Agents() // the next call tries again
 	for _, a := range agents {
-		older := all.expendable(a)
+		older := all.expendable(a, agents)
 		if len(older) == 0 {
 			continue
 		}
@@ -31,13 +31,17 @@ func (s *Server) shed(ctx context.Context, all *settings) {
 	}
 }
 
-// expendable returns the good backups on an agent that may go, the oldest first. The newest backup stays, and so does the newest one
-// that would survive the loss of the only master's machine.
-func (s *settings) expendable(a Agent) (all []backup) {
+// expendable returns the good backups on an agent that may go, the oldest first. The newest backup stays. So does the newest one
+// that would survive the loss of the only master's machine, and the newest such one that a connected agent or a bucket has.
+func (s *settings) expendable(a Agent, connected []Agent) (all []backup) {
 	good := s.good()
 	safe := slices.IndexFunc(good, func(b backup) bool { return !b.Exposed })
+	atHand := slices.IndexFunc(good, func(b backup) bool {
+		return !b.Exposed && (b.Store.S3 != "" || slices.ContainsFunc(connected, func(other Agent) bool { return isAt(other, b.Store) }))
+	})
 	for i, b := range slices.Backward(good) {
-		if i > 0 && i != safe && b.Store.S3 == "" && isAt(a, b.Store) {
+		stays := i == 0 || i == safe || i == atHand
+		if !stays && b.Store.S3 == "" && isAt(a, b.Store) {
 			all = append(all, b)
 		}
 	}

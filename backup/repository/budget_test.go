@@ -21,6 +21,19 @@ type withAgent struct {
 
 func (m withAgent) Agents() ([]Agent, error) { return []Agent{m.agent}, nil }
 
+func TestLastReachableBackupStays(t *testing.T) {
+	a, b := Agent{Store: volumes.Store{Agent: "a", Host: "a"}}, Agent{Store: volumes.Store{Agent: "b", Host: "b"}}
+	all := &settings{Backups: []backup{
+		{Name: "1", Store: a.Store, Bytes: 10}, {Name: "2", Store: a.Store, Bytes: 10}, {Name: "3", Store: b.Store, Bytes: 10},
+	}}
+	if got := all.expendable(a, []Agent{a, b}); !slices.Equal(got, all.Backups[:2]) {
+		t.Errorf("while b is connected, %v may go; want the first two", got)
+	}
+	if got := all.expendable(a, []Agent{a}); !slices.Equal(got, all.Backups[:1]) {
+		t.Errorf("while b is away, %v may go; want only the first", got)
+	}
+}
+
 func TestOldestBackupsGiveWay(t *testing.T) {
 	var budget atomic.Int64
 	blobs := blobstore.New(blobstore.Config{Dir: t.TempDir(), Budget: func(int64) (int64, error) { return budget.Load(), nil }})
