@@ -18,6 +18,8 @@ type Cluster interface {
 	// HasService reports whether a service exists. If service is empty, it reports whether the project contains
 	// any service.
 	HasService(project, service string) bool
+	// Removed reports whether an operator has removed the agent at a place for good, and its disk has not returned.
+	Removed(volumes.Place) bool
 	// CurrentName returns the name by which users and their files know a volume. It differs from the own name
 	// only after a rename.
 	CurrentName(volume string) string

@@ -155,7 +155,8 @@ func (c *Controller) unchangedFrom(group []*volume) (ids []string) {
 			return nil
 		}
 		point = cmp.Or(point, e.Point)
-		sound := e.State == api.Good && cat.repository(e.Store).Damages == 0
+		r := cat.repository(e.Store) // A Take that finds no change does not open it, and so would hide its failures.
+		sound := e.State == api.Good && r.Damages == 0 && r.Trouble.Count == 0
 		if !sound || e.Store != cat.Current || e.Point != point {
 			return nil
 		}

@@ -121,3 +121,18 @@ func (c *Controller) Vanishing(volume string) bool {
 func (s *syncPass) replaceable(cat *catalog, e *entry) bool {
 	return e.Default && (cat.ending(e) != nil || s.readable(s.volumes[cat.name]))
 }
+
+// forgetRemoved forgets the default snapshots on removed machines, which no step could delete. It spares those that may be the only
+// copy of a volume, because the machine may join again.
+func (s *syncPass) forgetRemoved(cat *catalog) {
+	for _, r := range cat.Repositories {
+		if s.held[cat.name] || s.controller.reachable(r.Store) || !s.controller.cluster.Removed(r.Store.Place()) {
+			continue
+		}
+		for _, e := range cat.in(r) {
+			if e.Default && !wanted(e) || s.replaceable(cat, e) {
+				cat.dropEntry(e)
+			}
+		}
+	}
+}

@@ -25,7 +25,7 @@ import (
 //	install VOLUME [SNAPSHOT|VOLUME@GENERATION|moved] | identify VOLUME ID | found BUCKET VOLUME… [+again] | unlisted
 //	agent ID… [+silent] [+inactive] [+closed] [+drained] [+emptied] [+unlisted] [host=H] [port=N] [zone=Z] [disk=GIB] [id=DISK]
 //	                                                 adds or replaces them
-//	gone ID | stored ID…                             the master no longer lists an agent; what a drain of some would do
+//	gone ID [+removed] | stored ID…                  the master no longer lists an agent; what a drain of some would do
 //	protect, unprotect, reset VOLUME…|+all [every=D] [keep=K] [pause=D] | snapshot, scan VOLUME [host=H] [id=ID]
 //	verify, remove VOLUME [ID…] [+all] [+force]
 //	file [project=P] SERVICE:VOLUME[:POLICY]… [VOLUME=POLICY] | services PROJECT/SERVICE…   a POLICY is off or EVERY[/KEEP]
@@ -120,6 +120,9 @@ func (w *world) changeWorld(l line) {
 		w.c.Changed()
 	case "gone":
 		delete(w.agents, l.first)
+		if l.has("removed") {
+			w.removed = append(w.removed, l.first)
+		}
 		w.c.Changed()
 	case "stored":
 		var places []volumes.Place

@@ -234,6 +234,7 @@ func (s *syncPass) review(cat *catalog) {
 		}
 	}
 	s.endDeleted(cat)
+	s.forgetRemoved(cat)
 	if v.active() {
 		if !s.held[cat.name] && (!s.clockUnsettled || cat.lacksSpace()) {
 			cat.retain(v)

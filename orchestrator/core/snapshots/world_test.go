@@ -27,6 +27,7 @@ type world struct {
 	verbose   bool
 
 	agents   map[string]Agent
+	removed  []string // the IDs of the agents that an operator has removed
 	volumes  map[string]Volume
 	together [][]string
 	services []string // "PROJECT/SERVICE"
@@ -122,6 +123,8 @@ func (w *world) Facts() Facts {
 }
 
 func (w *world) HasVolumes() bool { return len(w.volumes) > 0 }
+
+func (w *world) Removed(p volumes.Place) bool { return slices.Contains(w.removed, p.Agent) }
 
 func (w *world) CurrentName(volume string) string { return volume }
 
@@ -267,11 +270,12 @@ func (w *world) perform(o order) (report volumes.Report) {
 	}
 	has, exists := w.stored[keys[0]]
 	switch {
-	case report.Failure != "":
-	case kind == "take" && w.idle && o.step.Take.Unless != nil:
+	case kind == "take" && w.idle && o.step.Take.Unless != nil: // The agent opens no repository.
+		report.Failure = ""
 		for _, id := range o.step.Take.Unless {
 			report.Snapshots, ids = append(report.Snapshots, volumes.Snapshot{ID: id, Unchanged: true}), append(ids, "still "+id)
 		}
+	case report.Failure != "":
 	case kind == "take":
 		for i, key := range keys {
 			w.taken++

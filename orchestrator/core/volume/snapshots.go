@@ -106,6 +106,8 @@ func (c snapshotCluster) HasService(project, name string) bool {
 	return c.store.Service(project, name).Exists()
 }
 
+func (c snapshotCluster) Removed(p volumes.Place) bool { return c.store.Cluster.Removed(p) }
+
 func (c snapshotCluster) CurrentName(volume string) string { return c.store.CurrentName(volume) }
 
 func (c snapshotCluster) FoundAlias(alias, volume string, latest bool) {
