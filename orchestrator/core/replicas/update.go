@@ -41,7 +41,8 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 			return w
 		}
 		if p.mustSpare(sl) {
-			w.Spares = old.Node.Total.Contains(v.Needs(w.Size))
+			isAhead := func(other *state.Slot) bool { return other != sl && holdsCrampedTurn(other) }
+			w.Spares = !slices.ContainsFunc(p.Slots, isAhead) && old.Node.Total.Contains(v.Needs(w.Size))
 			return w
 		}
 		if !p.takeCrampedTurn(sl) {
@@ -68,6 +69,7 @@ func (p *pass) replace(sl *state.Slot, old *state.Task, v *state.Version) state.
 	w.Kind = state.WantRoom
 	if p.fitsInPlace(sl, w) {
 		sl.MakeRoom(w, old.Node, nil, "its new version needs its place")
+		p.MarkDirty()
 		return state.Want{}
 	}
 	return w
@@ -108,17 +110,19 @@ func (p *pass) mustSpare(sl *state.Slot) bool {
 // takeCrampedTurn reports whether the old task of a slot may stop now for lack of capacity. One slot at a time does that, until its new
 // task has proven itself or has failed.
 func (p *pass) takeCrampedTurn(sl *state.Slot) bool {
-	hasBegun := func(other *state.Slot) bool {
-		stopsFirst := other.Room != nil || other.Pull != nil || other.Want.Kind == state.WantRoom
-		return stopsFirst && other.Busy && other.FailedIn != p.Rollout.ID
-	}
 	if p.cramped == nil {
 		p.cramped = sl
-		if i := slices.IndexFunc(p.Slots, func(other *state.Slot) bool { return !other.Retired && hasBegun(other) }); i >= 0 {
+		if i := slices.IndexFunc(p.Slots, holdsCrampedTurn); i >= 0 {
 			p.cramped = p.Slots[i]
 		}
 	}
 	return p.cramped == sl
+}
+
+// holdsCrampedTurn reports whether a slot has begun to stop its old task first, and its new task has neither proven itself nor failed.
+func holdsCrampedTurn(sl *state.Slot) bool {
+	stopsFirst := sl.Room != nil || sl.Pull != nil || sl.Want.Kind == state.WantRoom
+	return stopsFirst && sl.Busy && !sl.Retired && sl.FailedIn != sl.Service.Rollout.ID
 }
 
 // hasWaitedForRoom reports whether a slot has wanted w for so long that its old task should stop first.
