@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"mezzo/api/errs"
+	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/orchestrator/core/proposal"
 	"mezzo/orchestrator/core/state"
@@ -18,7 +19,7 @@ const firstPort, portCount = 20000, 10000
 
 // assignPorts returns a shallow copy of specs in which each published port has a number. A service keeps the number
 // that it has. It refuses ports that other services of the tenant hold.
-func assignPorts(p *proposal.Proposal, specs []spec.Service, others []*state.Service) []spec.Service {
+func assignPorts(p *proposal.Proposal, specs []spec.Service, others []*state.Service, hint portHint) []spec.Service {
 	type holder struct {
 		service *state.Service // nil for a service of the submission
 		local   bool
@@ -27,7 +28,7 @@ func assignPorts(p *proposal.Proposal, specs []spec.Service, others []*state.Ser
 		port int
 		udp  bool
 	}
-	checkSites(p, specs, others)
+	checkSites(p, specs, others, hint)
 	held := map[key]holder{}
 	for _, s := range others {
 		for _, port := range portsOf(s) {
@@ -46,7 +47,7 @@ func assignPorts(p *proposal.Proposal, specs []spec.Service, others []*state.Ser
 			clashes := h.service != nil && (!h.local || !port.Local)
 			if clashes && !publishes(p.Store.Service(p.Plan.Project, specs[i].Name), port) {
 				p.Refuse(errs.Conflict, specs[i].Name, "service %s of project %s publishes port %d already; choose another%s",
-					h.service.Name, h.service.Project, port.Published, pruneHint(p, h.service))
+					h.service.Name, h.service.Project, port.Published, hint(h.service))
 			} else if h.service == nil {
 				held[k] = holder{}
 			}
@@ -101,7 +102,7 @@ func assignPorts(p *proposal.Proposal, specs []spec.Service, others []*state.Ser
 
 // checkSites refuses a new host name that another service of the tenant has. It also refuses a new name while another service
 // publishes port 80 or 443 on all agents, and the reverse.
-func checkSites(p *proposal.Proposal, specs []spec.Service, others []*state.Service) {
+func checkSites(p *proposal.Proposal, specs []spec.Service, others []*state.Service, hint portHint) {
 	named := map[string]*state.Service{}
 	var site, proxy *state.Service // one that has a host name, and one that publishes port 80 or 443
 	for _, s := range others {
@@ -120,7 +121,7 @@ func checkSites(p *proposal.Proposal, specs []spec.Service, others []*state.Serv
 			case publishes(p.Store.Service(p.Plan.Project, name), port):
 			case named[port.Host] != nil:
 				p.Refuse(errs.Conflict, name, "%s has the host name %s already; remove it there first, or choose another name%s",
-					named[port.Host].Title(), port.Host, pruneHint(p, named[port.Host]))
+					named[port.Host].Title(), port.Host, hint(named[port.Host]))
 			case port.Host != "" && proxy != nil:
 				p.Refuse(errs.Conflict, name, "sites need the ports 80 and 443 of all agents, but %s publishes one of them; "+
 					"docs/guides/https.md shows how to replace your own reverse proxy", proxy.Title())
@@ -132,12 +133,20 @@ func checkSites(p *proposal.Proposal, specs []spec.Service, others []*state.Serv
 	}
 }
 
-// pruneHint returns the advice for a user who may be renaming the service that holds a port or a host name.
-func pruneHint(p *proposal.Proposal, holder *state.Service) string {
-	if holder.Project != p.Plan.Project {
-		return ""
+// portHint returns the end of a refusal, which says how to get a port or a host name from the service that holds it. It may be "".
+type portHint func(holder *state.Service) string
+
+// hintFor returns the portHint for a submission, whose user may be swapping ports or renaming the holder.
+func hintFor(sub *api.Submission) portHint {
+	return func(holder *state.Service) string {
+		switch {
+		case holder.Project != sub.Project.Name:
+			return ""
+		case slices.Contains(sub.Keep, holder.Name):
+			return ". If your file changes " + holder.Name + " too, include it in this `mezzo up`"
+		}
+		return ". To replace " + holder.Name + ", use `mezzo up --prune`"
 	}
-	return ". To replace " + holder.Name + ", use `mezzo up --prune`"
 }
 
 // portsOf returns the ports of all versions with which the service may launch a task. Some may be equal.

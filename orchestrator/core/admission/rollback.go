@@ -116,7 +116,8 @@ func (pl *Planner) proposeReturn(p *proposal.Proposal, way *release.Return) {
 			others = append(others, s)
 		}
 	})
-	assignPorts(p, specs, others) // All have their numbers, but another service may have taken one since.
+	noHint := func(*state.Service) string { return "" }
+	assignPorts(p, specs, others, noHint) // All have their numbers, but another service may have taken one since.
 	checkRoomFor(p, way, len(others))
 	if p.Refused() {
 		return

@@ -112,7 +112,7 @@ func (pl *Planner) ProposeSubmission(sub api.Submission) *proposal.Proposal {
 			}
 		}
 	})
-	specs := assignPorts(p, sub.Project.Services, others)
+	specs := assignPorts(p, sub.Project.Services, others, hintFor(&sub))
 	checkLimits(p, &sub.Project, others)
 	if p.ExceedsLimit() {
 		return p
