@@ -125,6 +125,7 @@ func rollbackCommand(s *state.Service) string {
 
 // failUpdate applies Update.OnFailure.
 func failUpdate(s *state.Service, why string) {
+	const noRepeat = "; there is no rollback, because the earlier command must not run twice"
 	why += s.OverlapAdvice()
 	markFailed(s, why)
 	switch r := &s.Rollout; {
@@ -135,14 +136,14 @@ func failUpdate(s *state.Service, why string) {
 	case r.Policy.OnFailure != spec.Rollback || !s.CanRollBack():
 		finish(s, state.Paused, why+"; the update is paused: run "+rollbackCommand(s)+", or `mezzo up` to go on")
 	case s.Current.Spec.OneShot() && s.HasRun(s.Stable(), false /* asked */): // It stays failed, as a job does.
-		Fail(s, why+"; there is no rollback, because the earlier command must not run twice")
+		Fail(s, why+noRepeat)
 	case s.MayBeSettingUp():
 		finish(s, state.Paused, why+"; the update is paused, because a rollback could leave incomplete data: wait, or run "+rollbackCommand(s))
 	case s.Store.Releases.WhyNoReturn(s, s.Stable()) != "":
 		finish(s, state.Paused, fmt.Sprintf("%s; the update is paused, because %s: run %s, or `mezzo up` to go on",
 			why, s.Store.Releases.WhyNoReturn(s, s.Stable()), rollbackCommand(s)))
 	case s.WasInterrupted(s.Stable()):
-		Fail(s, why+"; there is no rollback, because the earlier command must not run twice")
+		Fail(s, why+noRepeat)
 	default:
 		rollBack(s, why)
 	}

@@ -24,7 +24,9 @@ func PortHolder(v *state.Version) (holder *state.Task, port int) {
 // willStop reports whether a task is going to stop. If its own update waits for the service that needs its port, Taker ends the wait.
 func willStop(t *state.Task) bool {
 	s := t.Service()
-	return t.Stopping || s.Removed || s.Rollout.InProgress() && !t.Version.IsCurrent() && t.Slot.Run == 0
+	isOutdatedReplica := t.Slot.Run == 0 && !t.Version.IsCurrent() // A job's run ends in its own time.
+	awaitsUpdate := isOutdatedReplica && s.Rollout.InProgress()
+	return t.Stopping || s.Removed || awaitsUpdate
 }
 
 // eachHolder calls f, in any order, for each task of the team's other services that has a port of v. It omits lost tasks, from
