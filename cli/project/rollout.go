@@ -90,7 +90,26 @@ type rollout struct {
 
 func newRollout(d cmdutil.Deps, op *cmdutil.Operator, plan *services.Plan) *rollout {
 	now := time.Now()
-	return &rollout{d: d, op: op, plan: plan, wait: plan.Wait(), shown: map[string]string{}, seen: map[string]bool{}, began: now, changed: now}
+	return &rollout{
+		d: d, op: op, plan: plan, wait: waitOf(plan), shown: map[string]string{}, seen: map[string]bool{}, began: now, changed: now,
+	}
+}
+
+// waitOf returns the first request for the verdict on a plan, with one change for each service. A plan that merges several commands
+// can change a service twice, and then the later change counts.
+func waitOf(plan *services.Plan) services.Wait {
+	w := plan.Wait()
+	all := w.Changes
+	w.Changes = all[:0]
+	for _, c := range all {
+		switch i := slices.IndexFunc(w.Changes, func(earlier services.Awaited) bool { return earlier.Service == c.Service }); {
+		case i < 0:
+			w.Changes = append(w.Changes, c)
+		case c.Action != services.Unchanged:
+			w.Changes[i] = c
+		}
+	}
+	return w
 }
 
 // ask returns the leader's verdict on the plan.

@@ -26,6 +26,13 @@ func (h *handler) serveVerdict(w http.ResponseWriter, r *http.Request) (any, err
 	if scope.Project == "" || scope.Team == api.AllTeams {
 		return nil, fmt.Errorf("name one project of one team: %w", errs.Invalid)
 	}
+	isListed := map[string]bool{}
+	for _, c := range wait.Changes {
+		if isListed[c.Service] { // Each change costs a pass over all tasks of its service.
+			return nil, fmt.Errorf("changes: %q appears twice: %w", c.Service, errs.Invalid)
+		}
+		isListed[c.Service] = true
+	}
 	var project *api.Project
 	var releases []api.Release
 	err = h.Tenants.ReadEach(r.Context(), func(team string) bool { return team == scope.Team }, func(one tenant.View) {

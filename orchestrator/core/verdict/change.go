@@ -108,7 +108,7 @@ func (j *judge) judgeState(c api.Awaited, s *api.Service) api.Outcome {
 func (j *judge) judgeMoves(s *api.Service, outcome api.Outcome, reason string) (api.Outcome, string) {
 	moving, stayed := 0, 0
 	for _, t := range s.Tasks {
-		wasMoving := slices.Contains(j.Moving, t.ID)
+		wasMoving := j.wasMoving[t.ID]
 		if t.Moving && !wasMoving && len(j.Moving) < api.MaxMoving {
 			j.Moving = append(j.Moving, t.ID)
 		}

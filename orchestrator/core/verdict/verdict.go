@@ -30,6 +30,8 @@ type judge struct {
 	api.Verdict
 	wait     *api.Wait
 	services map[string]*api.Service
+	// wasMoving has the task IDs in Wait.Moving.
+	wasMoving map[string]bool
 	// awaitsAll is set if the rollouts of unchanged services count too: the plan changes nothing, so the user has repeated an
 	// earlier command, or the plan's release has taken those rollouts over, and can still fail with them.
 	awaitsAll bool
@@ -37,7 +39,10 @@ type judge struct {
 
 // Judge returns the verdict on a plan. p is nil if the project does not exist. releases are the project's, the newest first.
 func Judge(now time.Time, w *api.Wait, p *api.Project, releases []api.Release) api.Verdict {
-	j := judge{wait: w, services: map[string]*api.Service{}}
+	j := judge{wait: w, services: map[string]*api.Service{}, wasMoving: map[string]bool{}}
+	for _, id := range w.Moving {
+		j.wasMoving[id] = true
+	}
 	j.Project, j.Moving, j.Changes = p, slices.Clone(w.Moving), []api.ChangeVerdict{}
 	if p == nil {
 		p = &api.Project{}
