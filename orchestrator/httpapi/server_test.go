@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -10,12 +11,15 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/sites"
@@ -29,11 +33,14 @@ import (
 	"mezzo/replog/state"
 )
 
-// silentMaster is a master without tasks or secrets whose API is unavailable. So no tenant learns of an agent, or subscribes.
+// silentMaster is a master without tasks or secrets that answers only GET_AGENTS, with an empty list. So no tenant subscribes.
 type silentMaster struct{}
 
-func (silentMaster) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
-	w.WriteHeader(http.StatusInternalServerError)
+func (silentMaster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var call master.Call
+	if body, _ := io.ReadAll(r.Body); proto.Unmarshal(body, &call) != nil || call.GetType() != master.Call_GET_AGENTS {
+		w.WriteHeader(http.StatusInternalServerError)
+	}
 }
 func (silentMaster) Secret(_, _ string) ([]byte, error)           { return nil, errs.NotFound }
 func (silentMaster) IsCurrent() bool                              { return true }
