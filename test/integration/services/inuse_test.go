@@ -52,7 +52,11 @@ func TestRemovalInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.ci.Must(t, "up", c.file("blog", "app: secrets: [key]"), "--file="+withFormer)
-	c.ci.Must(t, "up", c.file("blog", "app: secrets: [key]"))
+	watched := filepath.Join(t.TempDir(), "watched.yaml") // so that the next update can still be rolled back
+	if err := os.WriteFile(watched, []byte("services: {app: {deploy: {update_config: {monitor: 5m}}}}\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	c.ci.Must(t, "up", "--detach", c.file("blog", "app: secrets: [key]"), "--file="+watched)
 	c.ci.Fails(t, "a version of blog/app that still runs or can come back by itself", "secret", "rm", "former")
 	c.ci.Must(t, "down", "blog")
 	c.ci.Must(t, "secret", "rm", "former")
