@@ -211,7 +211,8 @@ func (m *merge) replaces(path string) bool { return m.remove[path] || m.write[pa
 // the mount point of a nested mount.
 func (f found) isReplaceable(was entry) bool {
 	isMountPoint := !was.exists() && f.kind() == unix.S_IFREG && f.Size == 0
-	return f.equals(was) && !f.hasAttributes || isMountPoint || isPythonCache(f.path) && !f.isDir()
+	isUnchanged := f.equals(was) && !f.hasAttributes
+	return isUnchanged || isMountPoint || isPythonCache(f.path) && !f.isDir()
 }
 
 // isCrowded reports whether a directory, or one below it, contains something that the merge does not remove.

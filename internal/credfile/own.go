@@ -167,7 +167,7 @@ const maxKeys = 16
 func keysIn(text []byte) (keys []string) {
 	start := 0 // of the present run of hexadecimal digits
 	for i := 0; i <= len(text); i++ {
-		if i < len(text) && ('0' <= text[i] && text[i] <= '9' || 'a' <= text[i] && text[i] <= 'f') {
+		if i < len(text) && isHexDigit(text[i]) {
 			continue
 		}
 		if i-start == 2*repository.KeyBytes && !bytes.HasSuffix(text[:start], []byte("sha256:")) {
@@ -188,3 +188,5 @@ func hasOnlyKeys(text []byte) bool {
 	words := strings.Fields(string(text))
 	return len(words) > 0 && !slices.ContainsFunc(words, func(word string) bool { return repository.CheckKey(word) != nil })
 }
+
+func isHexDigit(c byte) bool { return '0' <= c && c <= '9' || 'a' <= c && c <= 'f' }
