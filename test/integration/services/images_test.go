@@ -16,6 +16,7 @@ const imagesFile = `name: app
 services:
   db:
     image: 127.0.0.1:5000/db:1
+    restart: always
     volumes: [/anonymous]
     secrets: [{source: key, target: /unused/keys/key}]
     network_mode: none
