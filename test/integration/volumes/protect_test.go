@@ -80,7 +80,7 @@ func TestProtection(t *testing.T) {
 		cache := s.snapshots("").Name
 		powerful := fmt.Sprintf(cacheFile, s.Busybox(), "date >/data/dump", "cap_add: [NET_ADMIN]")
 		s.Mezzo("up", "--team=shop", "-f", s.Write("app/compose.yaml", powerful))
-		for _, command := range []string{"snapshot " + cache, "unprotect " + cache, "protect --all"} {
+		for _, command := range []string{"snapshot " + cache, "protect --off " + cache, "protect --all"} {
 			s.member.Fails("mezzo volumes "+command, "app/cache has that host permission")
 		}
 		s.Mezzo("volumes", "snapshot", "--team=shop", cache)
