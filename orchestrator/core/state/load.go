@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -102,14 +103,18 @@ func (st *Store) loadRecord(kind, name string, data []byte) error {
 	case "project":
 		return json.Unmarshal(data, st.ensureProject(name))
 	case "volume":
-		r := VolumeRecord{Name: name}
-		err := json.Unmarshal(data, &r)
-		if err == nil && r.Format > volumeFormat {
+		var r VolumeRecord
+		switch err := json.Unmarshal(data, &r); {
+		case err != nil:
+			return err
+		case r.Format > volumeFormat:
 			return fmt.Errorf("this release can't read its format %d; start the release that wrote it", r.Format)
+		case r.Name == "": // every release stores the name
+			return errors.New("it names no volume")
 		}
 		convertVolumeKind(&r)
 		st.addVolume(r)
-		return err
+		return nil
 	case "alias":
 		var own string
 		err := json.Unmarshal(data, &own)
