@@ -15,6 +15,7 @@ import (
 	"mezzo/agent/inbox"
 	"mezzo/agent/logforward"
 	"mezzo/agent/runner"
+	"mezzo/agent/sandbox/follow"
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/errs"
@@ -64,6 +65,7 @@ type loop struct {
 	bridge     *bridgeReport         // tells the master whether the site has the CNI network mesos-bridge
 	conditions *conditions           // whether the agent is sick
 	records    *recorder             // records of ended tasks
+	followers  follow.Hub            // wakes the readers of containers' output; it has a lock of its own
 	calls      *calls                // calls of the operator API that wait for the core's answer
 
 	address    string             // "ip:port" in the latest Hello
@@ -220,6 +222,9 @@ func (l *loop) step(ev core.Event) {
 	l.tally.noticeEvent(ev)
 	l.enqueue(l.core.Step(time.Now(), ev))
 	l.tally.noticePreemption(ev)
+	if gone, ok := ev.(core.Destroyed); ok {
+		l.followers.Ended(gone.Container)
+	}
 }
 
 // enqueue adds effects to the journal, and at once performs those that need not wait for a commit.
@@ -294,6 +299,7 @@ func (l *loop) dispatch(e core.Effect) {
 		e.run()
 	case core.Ended:
 		l.records.record(e)
+		l.followers.Ended(e.Task.Container) // a task can end without ever having had a container
 	case core.Exit:
 		l.exit = &e
 	case core.Trace:

@@ -34,8 +34,6 @@ var (
 		What: "unread answers and output on this agent", Unit: ledger.Bytes, Each: 32 << 20, Total: 256 << 20, Soft: true,
 		Fix: "close the slow clients",
 	}
-	// The agent shares root's inotify instances with containerd and systemd. There are only 128 by default.
-	watcherLimit = ledger.Limit{Each: 16, Total: 32}
 )
 
 // maxReads is how many answers about the agent's state one account may compute at a time.
@@ -52,8 +50,8 @@ const masters = "(masters)"
 
 // accounts holds what the callers of one Server use. It is safe for concurrent use.
 type accounts struct {
-	requests, logs, callMemory, unsent, watchers *ledger.Shared
-	reads, archives                              *lanes.Lanes // by account
+	requests, logs, callMemory, unsent *ledger.Shared
+	reads, archives                    *lanes.Lanes // by account
 
 	mu         sync.Mutex
 	principals *recent.Map[ids.ContainerID, string] // caches the principals of containers, which never change
@@ -66,7 +64,7 @@ func newAccounts(isOpen bool) *accounts {
 		return ledger.NewShared(l)
 	}
 	return &accounts{
-		requests: share(requestLimit), logs: share(logLimit), callMemory: share(callMemoryLimit), watchers: share(watcherLimit),
+		requests: share(requestLimit), logs: share(logLimit), callMemory: share(callMemoryLimit),
 		unsent: share(unsentLimit), reads: lanes.New(maxReads), archives: lanes.New(maxArchives),
 		principals: recent.NewMap[ids.ContainerID, string](4096),
 	}

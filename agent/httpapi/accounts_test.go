@@ -66,6 +66,9 @@ func newClosedServer(t *testing.T) (s *Server, running ids.ContainerID) {
 	if err := os.MkdirAll(task.Run.Path(s.WorkDir), 0o755); err != nil {
 		t.Fatal(err)
 	}
+	s.ViewOf = func(context.Context, ids.ContainerID) (*core.View, error) {
+		return &core.View{Frameworks: []core.Framework{{Info: snap.Frameworks[0].Info, Tasks: []core.Task{task}}}}, nil
+	}
 	return s, task.Container
 }
 
@@ -160,7 +163,7 @@ func TestFollowersLeaveInotify(t *testing.T) {
 		return count
 	}
 	testenv.Until(t, "all followers have opened the output", func() bool { return open(stdout) >= n })
-	if got := open("anon_inode:inotify"); got > int(watcherLimit.Each) {
+	if got := open("anon_inode:inotify"); got > 1 {
 		t.Errorf("%d followers of one login have %d inotify instances", n, got)
 	}
 }

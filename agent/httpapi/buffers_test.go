@@ -97,7 +97,6 @@ func TestFollowersKeepNoSnapshot(t *testing.T) {
 		}
 		ctx, leave := context.WithCancel(t.Context())
 		defer leave()
-		s.accounts.watchers.Add("p", watcherLimit.Each) // inotify would block outside the bubble
 		call := fmt.Sprintf(`{"type": "ATTACH_CONTAINER_OUTPUT",
 			"attach_container_output": {"container_id": {"value": "n", "parent": {"value": %q}}}}`, container)
 		const n = 200

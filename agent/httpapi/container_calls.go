@@ -14,6 +14,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/core/nested"
 	"mezzo/agent/httpapi/session"
+	"mezzo/agent/sandbox/follow"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/codec"
 	"mezzo/api/mesos/ids"
@@ -33,6 +34,7 @@ type containerCalls struct {
 	snapshot  func(context.Context) (*Snapshot, error)
 	viewOf    func(context.Context, ids.ContainerID) (*core.View, error) // see Config
 	accounts  *accounts                                                  // the Server's
+	followers *follow.Hub                                                // see Config
 	sessions  *session.Sessions
 	terminals Processes                                                  // opens the terminals of containers' first processes
 	authorize func(http.ResponseWriter, *http.Request, *agent.Call) bool // false: denied, and the error response is written

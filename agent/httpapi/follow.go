@@ -1,10 +1,12 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"time"
 
+	"mezzo/agent/sandbox/follow"
 	"mezzo/agent/sandbox/tasklog"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/v1/agent"
@@ -12,10 +14,6 @@ import (
 	"mezzo/containerizer/logger"
 	"mezzo/internal/tenantfs/files"
 )
-
-// followPoll is how often follow checks for the changes that inotify does not report: a new output file, or
-// the end of the process.
-const followPoll = 100 * time.Millisecond
 
 // follow streams a container's stdout and stderr to the caller, in the order of their arrival, until the
 // container exits. It serves ATTACH_CONTAINER_OUTPUT. tailBytes is how much earlier output to
@@ -28,19 +26,12 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listed
 		return err
 	}
 	defer closed()
-	changes := &writeWatcher{} // without inotify, the files are only polled
-	if done, err := s.accounts.watchers.Open(account); err == nil {
-		defer done()
-		changes = newWriteWatcher()
-	}
-	defer changes.close()
 	leave, err := s.accounts.reads.Enter(r.Context(), account) // a task can make the search for the beginning costly
 	if err != nil {
 		return err
 	}
 	log, err := tasklog.Open(files.Place{Root: root}, tasklog.Options{
-		Streams: []string{logger.Stdout, logger.Stderr}, Watch: changes.watch,
-		Lines: tasklog.All, Bytes: int64(min(tailBytes, tasklog.All)), Raw: true,
+		Streams: []string{logger.Stdout, logger.Stderr}, Lines: tasklog.All, Bytes: int64(min(tailBytes, tasklog.All)), Raw: true,
 	})
 	leave()
 	if err != nil {
@@ -54,22 +45,20 @@ func (s *containerCalls) follow(w http.ResponseWriter, r *http.Request, c listed
 	if err != nil {
 		return err
 	}
-	poll, heartbeat := time.NewTicker(followPoll), time.NewTicker(streamHeartbeat)
-	defer poll.Stop()
+	follower, heartbeat := s.followers.Follow(c.id), time.NewTicker(streamHeartbeat)
+	defer follower.Close()
 	defer heartbeat.Stop()
 	for ended := false; sendRemaining(log, out) == nil && !ended; {
+		wakeup, err := follower.Wait(r.Context(), log.Newest())
+		if err == nil && wakeup != follow.Written { // before reading the files, so that the last read sees all output
+			ended, err = s.isGone(r.Context(), c.id)
+		}
 		select {
-		case <-changes.seen:
-		case <-poll.C:
-			// Check for the container's end before reading the files, so that the last read sees all output.
-			if ended, err = s.isGone(r.Context(), c.id); err != nil {
-				return nil
-			}
 		case <-heartbeat.C:
-			if out.heartbeat() != nil {
-				return nil
-			}
-		case <-r.Context().Done():
+			err = cmp.Or(err, out.heartbeat())
+		default:
+		}
+		if err != nil {
 			return nil
 		}
 	}

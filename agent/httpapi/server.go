@@ -17,6 +17,7 @@ import (
 	"mezzo/agent/core"
 	"mezzo/agent/httpapi/session"
 	"mezzo/agent/qos/disk"
+	"mezzo/agent/sandbox/follow"
 	"mezzo/agent/sandbox/results"
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
@@ -52,6 +53,8 @@ type Config struct {
 	Snapshot func(context.Context) (*Snapshot, error) // returns the agent's current state
 	// ViewOf returns the part of that state with one container's task or executor, however large the rest is.
 	ViewOf func(context.Context, ids.ContainerID) (*core.View, error)
+	// Followers wakes the readers of output. The agent tells it when a container has ended. If it is nil, New creates one.
+	Followers *follow.Hub
 
 	// Results finds and checks the results of one-off jobs.
 	Results *results.Store
@@ -126,12 +129,15 @@ type Server struct {
 
 // New returns a Server. The caller must call Close when it is done with it.
 func New(c Config) *Server {
+	if c.Followers == nil {
+		c.Followers = &follow.Hub{}
+	}
 	s := &Server{Config: c, start: time.Now(), intake: intake.New(callMemoryBytes), measuring: lanes.New(1)}
 	s.accounts = newAccounts(c.Guard == nil || !c.Guard.Requires(access.Read))
 	s.containers = &containerCalls{
 		core: c.Core, snapshot: c.Snapshot, sessions: session.New(c.Processes.Exec), terminals: c.Processes,
 		authorize: s.authorizeCall, grant: s.grantFor, workDir: c.WorkDir, log: c.Log,
-		viewOf: c.ViewOf, accounts: s.accounts,
+		viewOf: c.ViewOf, accounts: s.accounts, followers: c.Followers,
 	}
 	return s
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"mime"
 	"net/http"
 	"net/url"
@@ -17,6 +18,7 @@ import (
 	"github.com/coder/websocket"
 
 	"mezzo/agent/core/task"
+	"mezzo/agent/sandbox/follow"
 	"mezzo/agent/sandbox/results"
 	"mezzo/agent/sandbox/tasklog"
 	"mezzo/api/errs"
@@ -24,17 +26,12 @@ import (
 	"mezzo/api/mezzo/web"
 	"mezzo/api/wire/history"
 	"mezzo/containerizer/logger"
-	"mezzo/internal/pause"
 	"mezzo/internal/tenantfs/files"
 )
 
 const (
 	// defaultTailBytes is how much earlier output a log begins with.
 	defaultTailBytes = 64 << 10
-	// logInterval is the time between two looks for new output.
-	logInterval = 200 * time.Millisecond
-	// heartbeatTurns is how many looks there are between two heartbeats. They let a follower notice a lost agent within seconds.
-	heartbeatTurns = 10
 	// catchUpBytes is how much new output a log sends after the earlier output before it counts as live, even if the task writes faster.
 	catchUpBytes = 4 << 20
 )
@@ -46,6 +43,7 @@ type taskLog struct {
 	output  *tasklog.Log // nil if the sandbox was removed
 
 	times, bytes bool // the request has these parameters
+	raw          bool // the request has that parameter, and is not for a WebSocket
 }
 
 // logOptions returns the output that the parameters of a request ask for.
@@ -140,7 +138,7 @@ func (l *taskLog) lastOutput(stream string) *history.Output {
 // event returns the event for some output.
 func (l *taskLog) event(p tasklog.Piece) web.LogEvent {
 	e := web.LogEvent{Stream: p.Stream, Skipped: p.Skipped, Gap: p.Overtaken || p.Cut}
-	if l.bytes {
+	if l.bytes || l.raw {
 		e.Data = p.Data
 	} else {
 		e.Text = string(p.Data)
@@ -152,9 +150,12 @@ func (l *taskLog) event(p tasklog.Piece) web.LogEvent {
 }
 
 // drain sends the output that exists now, but stops after limit bytes, because the task may write faster. more reports that.
-func (l *taskLog) drain(limit int64, ended bool, send func(any) error) (more bool, err error) {
+func (l *taskLog) drain(limit int64, ended bool, send func(web.LogEvent) error) (more bool, err error) {
 	for limit > 0 {
-		p, err := l.output.Next(!ended && !l.bytes /* wholeRunes */)
+		p, err := l.output.Next(!l.bytes /* wholeRunes */)
+		if len(p.Data) == 0 && err == nil && ended && !l.bytes { // the rest of a last character will never come
+			p, err = l.output.Next(false /* wholeRunes */)
+		}
 		if len(p.Data) == 0 || err != nil {
 			return false, err
 		}
@@ -169,7 +170,7 @@ func (l *taskLog) drain(limit int64, ended bool, send func(any) error) (more boo
 }
 
 // sendLog sends the events of l, except for a failure, which it returns. It calls flush before it waits for more output.
-func (s *Server) sendLog(ctx context.Context, l *taskLog, q url.Values, send func(any) error, flush func() error) error {
+func (s *Server) sendLog(ctx context.Context, l *taskLog, q url.Values, send func(web.LogEvent) error, flush func() error) error {
 	if l.output == nil {
 		for _, stream := range l.streams {
 			if last := l.lastOutput(stream); len(last.GetTail()) > 0 && q.Get("cursor") == "" {
@@ -180,23 +181,42 @@ func (s *Server) sendLog(ctx context.Context, l *taskLog, q url.Values, send fun
 		}
 		return send(web.LogEvent{End: true, Removed: true})
 	}
-	ended, limit := l.task.container == nil, l.output.Backlog()+catchUpBytes
-	for turn := 0; ; turn++ {
-		more, err := l.drain(limit, ended, send)
-		switch {
-		case err != nil:
-		case ended && (turn == 0 || !more), !isSet(q, "follow"):
-			return send(web.LogEvent{End: true, Cursor: l.output.Cursor(), Lost: s.lostOutput(l)})
-		case turn == 0:
-			err = send(web.LogEvent{Live: true, Cursor: l.output.Cursor()})
-		case turn%heartbeatTurns == 0:
+	ended := l.task.container == nil
+	_, err := l.drain(l.output.Backlog()+catchUpBytes, ended, send)
+	if err == nil && !ended && isSet(q, "follow") {
+		err = s.followLog(ctx, l, send, flush)
+	}
+	if err != nil {
+		return err
+	}
+	return send(web.LogEvent{End: true, Cursor: l.output.Cursor(), Lost: s.lostOutput(l)})
+}
+
+// followLog sends the new output of l until its task has ended. Its heartbeats let the client notice a lost agent within seconds.
+func (s *Server) followLog(ctx context.Context, l *taskLog, send func(web.LogEvent) error, flush func() error) error {
+	id := ids.ContainerID(l.task.container.GetValue())
+	follower := s.Followers.Follow(id)
+	defer follower.Close()
+	if err := send(web.LogEvent{Live: true, Cursor: l.output.Cursor()}); err != nil {
+		return err
+	}
+	for ended := false; ; {
+		more, err := l.drain(catchUpBytes, ended, send)
+		if err := cmp.Or(err, ctx.Err()); err != nil || ended && !more {
+			return err
+		}
+		if more {
+			continue
+		}
+		if err := flush(); err != nil {
+			return err
+		}
+		wakeup, err := follower.Wait(ctx, l.output.Newest())
+		if err == nil && wakeup != follow.Written { // before the next drain, so that the last one sees all output
+			ended, err = s.hasEnded(ctx, id)
+		}
+		if err == nil && wakeup == follow.Tick {
 			err = send(web.LogEvent{})
-		}
-		if limit = catchUpBytes; err == nil && !more {
-			err = cmp.Or(flush(), pause.For(ctx, logInterval))
-		}
-		if err == nil && turn%5 == 0 { // before the next drain, so that the last one sees all output
-			ended, err = s.hasEnded(ctx, ids.ContainerID(l.task.container.GetValue()))
 		}
 		if err != nil {
 			return err
@@ -270,11 +290,26 @@ func (s *Server) taskLog(w http.ResponseWriter, r *http.Request) error {
 	defer l.close()
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	send := func(event any) error { return json.NewEncoder(w).Encode(event) }
+	send := func(e web.LogEvent) error { return json.NewEncoder(w).Encode(e) }
+	if l.raw = isSet(r.URL.Query(), "raw"); l.raw {
+		w.Header().Set("Content-Type", "application/octet-stream")
+		send = func(e web.LogEvent) error { return writeRaw(w, e) }
+	}
 	if err := s.sendLog(r.Context(), l, r.URL.Query(), send, control.Flush); err != nil && r.Context().Err() == nil {
-		_ = send(failureOf(err)) // the client may be gone
+		_ = send(web.LogEvent{Failure: failureOf(err)}) // the client may be gone
 	}
 	return nil
+}
+
+// writeRaw writes an event as a line of JSON without its output, and then the output.
+func writeRaw(w io.Writer, e web.LogEvent) error {
+	output := e.Data
+	e.Data, e.Length = nil, len(output)
+	if err := json.NewEncoder(w).Encode(e); err != nil {
+		return err
+	}
+	_, err := w.Write(output)
+	return err
 }
 
 func (s *Server) logOnSocket(w http.ResponseWriter, r *http.Request) {
@@ -287,7 +322,8 @@ func (s *Server) logOnSocket(w http.ResponseWriter, r *http.Request) {
 	l, err := s.openLog(r)
 	if err == nil {
 		defer l.close()
-		err = s.sendLog(client.ctx, l, r.URL.Query(), client.send, func() error { return nil })
+		send := func(e web.LogEvent) error { return client.send(e) }
+		err = s.sendLog(client.ctx, l, r.URL.Query(), send, func() error { return nil })
 	}
 	if err != nil && client.ctx.Err() == nil {
 		_ = client.send(failureOf(err)) // the client may be gone

@@ -368,7 +368,7 @@ func (l *logPrinter) logOf(t *resolve.KnownTask) *sandbox.Log {
 		log.Tail = new(int64(l.tail))
 	}
 	if l.timestamps {
-		log.Prefix = output.TimePrefix
+		log.Prefix = output.TimePrefixes()
 	}
 	return log
 }
@@ -384,9 +384,16 @@ func (l *logPrinter) read(ctx context.Context, log *sandbox.Log, t *resolve.Know
 	resolve.FollowAgent(log, l.op, t.Agent, l.op.Progress)
 	ended := make(chan struct{})
 	var awaitErr error // set before ended is closed
-	go func() {
+	running, agentSaysEnded := context.WithCancel(ctx)
+	defer agentSaysEnded()
+	log.Ended = agentSaysEnded
+	go func() { // an error also stops following
 		defer close(ended)
-		_, awaitErr = resolve.AwaitEnd(ctx, l.op, t, func(*resolve.KnownTask) error { return nil }) // an error also stops following
+		goOn := func(*resolve.KnownTask) error { return nil }
+		_, awaitErr = resolve.AwaitEnd(running, l.op, t, goOn)
+		if awaitErr != nil && running.Err() != nil { // ask the leader at once, instead of after the pause between two polls
+			_, awaitErr = resolve.AwaitEnd(ctx, l.op, t, goOn)
+		}
 	}()
 	if err := log.Follow(ctx, ended); err != nil {
 		return err

@@ -2,7 +2,6 @@ package logs
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -259,27 +258,27 @@ func (e outputError) Unwrap() error { return e.error }
 func (l *logPrinter) printLabelled(ctx context.Context, r resolve.Replica, width int, mu *sync.Mutex, asJSON, follow bool) error {
 	var latest string
 	writer := func(stream string, w io.Writer) *output.LineWriter {
-		return &output.LineWriter{Print: l.merged.hold(&latest, func(line []byte) (err error) {
-			mu.Lock()
-			defer mu.Unlock()
-			if asJSON {
-				e := json.NewEncoder(l.d.Stdout)
-				e.SetEscapeHTML(false)
+		format := output.WithPrefix(r.Label + strings.Repeat(" ", max(width-len(r.Label), 0)) + " | ")
+		switch {
+		case asJSON:
+			w = l.d.Stdout
+			format = func(out, line []byte) []byte {
 				fields := map[string]string{"replica": r.Label, "task": r.ID, "stream": stream, "line": string(line)}
 				if at, rest := output.CutTime(line); l.timestamps && at != "" {
 					fields["time"], fields["line"] = strings.TrimPrefix(at, output.UnknownTime), string(rest)
 				}
-				err = e.Encode(fields)
-			} else if l.noLabels {
-				_, err = fmt.Fprintf(w, "%s\n", line)
-			} else {
-				_, err = fmt.Fprintf(w, "%s%s | %s\n", r.Label, strings.Repeat(" ", max(width-len(r.Label), 0)), line)
+				return output.AppendJSON(out, fields)
 			}
-			if err != nil {
+		case l.noLabels:
+			format = output.WithPrefix("")
+		}
+		write := output.PrintTo(w, mu)
+		return l.merged.hold(&latest, format, func(text []byte) error {
+			if err := write(text); err != nil {
 				return outputError{err}
 			}
 			return nil
-		})}
+		})
 	}
 	stdout, stderr := writer("stdout", l.d.Stdout), writer("stderr", l.d.Stderr)
 	l.stdout = stdout

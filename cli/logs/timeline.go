@@ -18,32 +18,57 @@ const maxTimelineBytes = 512 << 20
 // timeline merges the lines of several tasks by their times. It is safe for concurrent use.
 type timeline struct {
 	mu    sync.Mutex // also held while lines are printed
-	lines []timedLine
+	lines []timedLines
 	bytes int // about how much memory lines takes
 }
 
-type timedLine struct {
+// timedLines is the text for some lines of one stream that have the same time.
+type timedLines struct {
 	at    string
 	text  []byte
-	print func(line []byte) error
+	print func(text []byte) error
 }
 
-// hold returns a function like print that keeps each line until the next flush. t may be nil, and then returns print.
+// hold returns a writer that formats lines, and keeps them until the next flush. t may be nil, and the writer then prints at once.
 // Both streams of a task share latest, the greatest time so far. So they keep their order even if the agent's clock was set back.
-func (t *timeline) hold(latest *string, print func(line []byte) error) func(line []byte) error {
+func (t *timeline) hold(latest *string, format func(out, line []byte) []byte, print func(text []byte) error) *output.LineWriter {
 	if t == nil {
-		return print
+		return &output.LineWriter{Format: format, Print: print}
 	}
-	return func(line []byte) error {
-		at, _ := output.CutTime(line) // it is empty for the rest of a long line
-		*latest = max(*latest, at)
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if t.bytes += len(line) + 100; t.bytes > maxTimelineBytes {
-			return outputError{errors.New("there is too much output to merge by time; add --tail or --since")}
-		}
-		t.lines = append(t.lines, timedLine{*latest, slices.Clone(line), print})
-		return nil
+	type run struct {
+		at    string
+		start int // in the writer's text
+	}
+	var runs []run
+	return &output.LineWriter{
+		Format: func(out, line []byte) []byte {
+			before := *latest
+			if before == "" || len(line) < len(before) || string(line[:len(before)]) != before { // most lines share their time
+				at, _ := output.CutTime(line) // it is empty for the rest of a long line
+				*latest = max(before, at)
+			}
+			if len(runs) == 0 || *latest != before {
+				runs = append(runs, run{*latest, len(out)})
+			}
+			return format(out, line)
+		},
+		Print: func(text []byte) error {
+			defer func() { runs = runs[:0] }()
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			if t.bytes += len(text) + 100*len(runs); t.bytes > maxTimelineBytes {
+				return outputError{errors.New("there is too much output to merge by time; add --tail or --since")}
+			}
+			text = slices.Clone(text)
+			for i, r := range runs {
+				end := len(text)
+				if i+1 < len(runs) {
+					end = runs[i+1].start
+				}
+				t.lines = append(t.lines, timedLines{r.at, text[r.start:end], print})
+			}
+			return nil
+		},
 	}
 }
 
@@ -56,7 +81,7 @@ func (t *timeline) flush() error {
 	defer t.mu.Unlock()
 	lines := t.lines
 	t.lines, t.bytes = nil, 0
-	slices.SortStableFunc(lines, func(a, b timedLine) int { return strings.Compare(a.at, b.at) })
+	slices.SortStableFunc(lines, func(a, b timedLines) int { return strings.Compare(a.at, b.at) })
 	for _, line := range lines {
 		if err := line.print(line.text); err != nil {
 			return err

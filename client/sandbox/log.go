@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -32,10 +31,8 @@ const (
 	maxSilence = 30 * time.Second
 	// maxQuiet is how long a live log may lack a heartbeat before Follow asks again, to find out whether the agent is still there.
 	maxQuiet = 2 * liveness.Suspect
-	// maxEventBytes limits the JSON of one event. An agent sends less than 800 KiB.
-	maxEventBytes = 1 << 20
 	// joinedBytes is the size from which a write does not wait for more output.
-	joinedBytes = 64 << 10
+	joinedBytes = 128 << 10
 )
 
 // ErrRemoved means that the agent has removed the task's sandbox. Its history may still have the last output.
@@ -60,6 +57,8 @@ type Log struct {
 	AfterAttempt func(context.Context, error)
 	// Answered, if not nil, is called for each event from the agent.
 	Answered func()
+	// Ended, if not nil, is called whenever the agent tells Follow that the task has ended.
+	Ended func()
 
 	found     bool    // the agent has accepted a request
 	hasOutput bool    // the agent has sent output
@@ -68,6 +67,7 @@ type Log struct {
 	caughtUp  bool    // the earlier output is copied
 	cursor    string  // of the last event that was copied
 	midLine   [2]bool // for stdout and stderr: the output so far does not end with a newline
+	prefixed  []byte  // the buffer of write
 }
 
 // WriteError means that this process's output can't be written. Retrying does not help.
@@ -156,7 +156,7 @@ func isWriteError(err error) bool { return errors.As(err, new(*WriteError)) }
 
 // query returns the parameters of the next request.
 func (l *Log) query(follow bool) url.Values {
-	q := url.Values{"framework": {l.Framework}, "task": {l.Task}, "tail": {"all"}, "times": {"1"}, "bytes": {"1"}}
+	q := url.Values{"framework": {l.Framework}, "task": {l.Task}, "tail": {"all"}, "times": {"1"}, "bytes": {"1"}, "raw": {"1"}}
 	if follow {
 		q.Set("follow", "1")
 	}
@@ -187,38 +187,37 @@ func (l *Log) request(ctx context.Context, follow bool) error {
 	if follow && l.AfterAttempt != nil {
 		l.AfterAttempt(ctx, nil)
 	}
-	lines := bufio.NewScanner(body)
-	lines.Buffer(nil, maxEventBytes)
-	lines.Split(func(b []byte, _ bool) (int, []byte, error) { return bufio.ScanLines(b, false /* atEOF */) }) // half an event is none
-	patience := maxSilence
-	for silence.Reset(patience); lines.Scan(); silence.Reset(patience) {
+	events := eventReader{in: bufio.NewReader(body)}
+	for patience := maxSilence; ; {
+		silence.Reset(patience)
+		e, err := events.next()
 		silence.Stop() // the writers may take any time
+		switch {
+		case errors.Is(err, errNoLog):
+			return fmt.Errorf("the agent at %s %w", l.Agent, err)
+		case err != nil && patience == maxQuiet && errors.Is(context.Cause(ctx), errSilent):
+			return nil
+		case err != nil:
+			return cmp.Or(context.Cause(ctx), fmt.Errorf("the connection to the agent at %s broke: %w", l.Agent, io.ErrUnexpectedEOF))
+		}
 		if l.Answered != nil {
 			l.Answered()
 		}
-		var e web.LogEvent
-		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-			return fmt.Errorf("the agent at %s has sent no log: %w", l.Agent, err)
-		}
-		if err := l.handle(&e); err != nil {
+		if err := l.handle(e); err != nil {
 			return err
 		}
 		if e.Live {
 			patience = maxQuiet
 		}
 		if e.End {
+			if follow && l.Ended != nil {
+				l.Ended()
+			}
 			silence.Reset(maxQuiet)
-			lines.Scan() // the end of the body, so that the connection can be used again
+			_, _ = events.in.Peek(1) // the end of the body, so that the connection can be used again
 			return nil
 		}
 	}
-	if patience == maxQuiet && errors.Is(context.Cause(ctx), errSilent) {
-		return nil
-	}
-	if errors.Is(lines.Err(), bufio.ErrTooLong) {
-		return fmt.Errorf("the agent at %s has sent an event of more than %d bytes", l.Agent, maxEventBytes)
-	}
-	return cmp.Or(context.Cause(ctx), fmt.Errorf("the connection to the agent at %s broke: %w", l.Agent, io.ErrUnexpectedEOF))
 }
 
 // handle copies the output of an event.
@@ -242,7 +241,7 @@ func (l *Log) handle(e *web.LogEvent) error {
 			return err
 		}
 	}
-	return l.write(runsOf(e))
+	return l.write(e)
 }
 
 // noteGap writes web.GapNote on a line of its own.
@@ -252,17 +251,10 @@ func (l *Log) noteGap() error {
 	if l.midLine[1] || l.midLine[0] && l.Prefix == nil { // both streams often go to one place
 		note = "\n" + note
 	}
-	return l.write([]run{{stream: 1, data: []byte(note)}})
+	return l.write(&web.LogEvent{Stream: "stderr", Data: []byte(note)})
 }
 
-// run is some lines of one stream that have the same time. The first and the last may be parts of lines.
-type run struct {
-	stream int // 0 for stdout, 1 for stderr
-	data   []byte
-	at     time.Time // zero if it is unknown
-}
-
-// streamOf returns run.stream for an event.
+// streamOf returns 0 for an event of stdout, and 1 for one of stderr.
 func streamOf(e *web.LogEvent) int {
 	if e.Stream == "stderr" {
 		return 1
@@ -270,61 +262,43 @@ func streamOf(e *web.LogEvent) int {
 	return 0
 }
 
-// runsOf splits the output of an event. Its first line is a run of its own, because it may continue an earlier line.
-func runsOf(e *web.LogEvent) (runs []run) {
-	next, times := run{stream: streamOf(e)}, e.Times
-	for line, rest := 0, e.Data; len(rest) > 0; rest = rest[len(next.data):] {
-		for ; len(times) > 0 && times[0].Line <= line; times = times[1:] {
-			if next.at = (time.Time{}); times[0].UnixMillis > 0 {
-				next.at = time.UnixMilli(times[0].UnixMillis)
+// write copies the output of an event. With a Prefix, it joins the lines to save writes.
+func (l *Log) write(e *web.LogEvent) error {
+	if l.Prefix == nil {
+		return l.emit(streamOf(e), e.Data)
+	}
+	var at time.Time // zero while it is unknown
+	stream, times, number := streamOf(e), e.Times, 0
+	l.prefixed = l.prefixed[:0]
+	for line := range bytes.Lines(e.Data) {
+		for ; len(times) > 0 && times[0].Line <= number; times = times[1:] {
+			if at = (time.Time{}); times[0].UnixMillis > 0 {
+				at = time.UnixMilli(times[0].UnixMillis)
 			}
 		}
-		switch next.data = rest; {
-		case line == 0:
-			next.data, line = rest[:afterLines(rest, 1)], 1
-		case len(times) > 0:
-			next.data, line = rest[:afterLines(rest, times[0].Line-line)], times[0].Line
+		if number > 0 || !l.midLine[stream] {
+			l.prefixed = append(l.prefixed, l.Prefix(at)...)
 		}
-		runs = append(runs, next)
-	}
-	return runs
-}
-
-// afterLines returns the length of the first n lines of b.
-func afterLines(b []byte, n int) (length int) {
-	for ; n > 0; n-- {
-		newline := bytes.IndexByte(b[length:], '\n')
-		if newline < 0 {
-			return len(b)
-		}
-		length += newline + 1
-	}
-	return length
-}
-
-// write copies runs. It joins those of the same stream, to save writes.
-func (l *Log) write(runs []run) error {
-	var out []byte
-	for i, x := range runs {
-		if l.Prefix == nil {
-			out = append(out, x.data...)
-			l.midLine[x.stream] = !bytes.HasSuffix(x.data, []byte("\n"))
-		} else {
-			for line := range bytes.Lines(x.data) {
-				if !l.midLine[x.stream] {
-					out = append(out, l.Prefix(x.at)...)
-				}
-				out = append(out, line...)
-				l.midLine[x.stream] = line[len(line)-1] != '\n'
+		l.prefixed = append(l.prefixed, line...)
+		number++
+		if len(l.prefixed) >= joinedBytes {
+			if err := l.emit(stream, l.prefixed); err != nil {
+				return err
 			}
+			l.prefixed = l.prefixed[:0]
 		}
-		if i+1 < len(runs) && runs[i+1].stream == x.stream && len(out) < joinedBytes {
-			continue
-		}
-		if _, err := [2]io.Writer{l.Stdout, l.Stderr}[x.stream].Write(out); err != nil {
-			return &WriteError{err}
-		}
-		out = out[:0]
+	}
+	return l.emit(stream, l.prefixed)
+}
+
+// emit passes output to the writer of a stream, unless it is empty.
+func (l *Log) emit(stream int, output []byte) error {
+	if len(output) == 0 {
+		return nil
+	}
+	l.midLine[stream] = output[len(output)-1] != '\n'
+	if _, err := [2]io.Writer{l.Stdout, l.Stderr}[stream].Write(output); err != nil {
+		return &WriteError{err}
 	}
 	return nil
 }

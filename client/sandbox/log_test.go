@@ -146,3 +146,40 @@ func TestGap(t *testing.T) {
 		t.Errorf("got %q, %v; Missing: %q", out, err, l.Missing())
 	}
 }
+
+// TestRawEvents checks that the output after an event is copied as it is, and only once all of it has arrived.
+func TestRawEvents(t *testing.T) {
+	answers := map[string]string{
+		"":  `{"stream":"stdout","length":5,"cursor":"1"}` + "\n{}\n\xff\n" + `{"stream":"stderr","length":4,"cursor":"2"}` + "\nab",
+		"1": `{"stream":"stderr","length":4,"cursor":"2"}` + "\nabc\n" + `{"end":true}` + "\n",
+		"2": `{"stream":"stdout","length":-1,"cursor":"3"}` + "\n",
+		"3": `{"stream":"stdout","length":2000000,"cursor":"4"}` + "\n",
+	}
+	l, out := newLog(nil)
+	l.HTTP.Transport = httpcall.Transport(func(r *http.Request) (*http.Response, error) {
+		if !r.URL.Query().Has("raw") {
+			t.Error("the client does not ask for raw output")
+		}
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(answers[r.URL.Query().Get("cursor")]))}, nil
+	})
+	if err := l.Drain(t.Context()); err != nil || out.String() != "{}\n\xff\n!abc\n" {
+		t.Errorf("got %q, %v", out, err)
+	}
+	for _, l.cursor = range []string{"2", "3"} {
+		if err := l.Drain(t.Context()); !errors.Is(err, errNoLog) {
+			t.Errorf("got %v for %q", err, answers[l.cursor])
+		}
+	}
+}
+
+// TestPrefixes checks that each line gets its own time, and that the rest of a line gets none.
+func TestPrefixes(t *testing.T) {
+	first, second := ordered("stdout", "a\nb\nc\nd", "1"), ordered("stdout", "d\ne\n", "2")
+	first.Times = []web.LogTime{{Line: 1, UnixMillis: 1000}, {Line: 3}}
+	second.Times = []web.LogTime{{UnixMillis: 2000}}
+	l, out := newLog(func(url.Values) []web.LogEvent { return []web.LogEvent{first, second, {End: true}} })
+	l.Prefix = func(at time.Time) string { return fmt.Sprint(max(at.Unix(), 0), " ") }
+	if err := l.Drain(t.Context()); err != nil || out.String() != "0 a\n1 b\n1 c\n0 dd\n2 e\n" {
+		t.Errorf("got %q, %v", out, err)
+	}
+}

@@ -21,10 +21,9 @@ const (
 
 // rotated is a file with its predecessors.
 type rotated struct {
-	place files.Place    // of the newest file
-	most  int            // limits len(files)
-	files []file         // the oldest first; empty until a file exists
-	watch func(*os.File) // see Options.Watch
+	place files.Place // of the newest file
+	most  int         // limits len(files)
+	files []file      // the oldest first; empty until a file exists
 
 	open func(files.Place) (file, error) // tests replace it
 }
@@ -93,9 +92,6 @@ func (r *rotated) addUntil(id string) (found bool, err error) {
 				r.files = r.files[:r.most]
 			}
 		}
-	}
-	if r.watch != nil && len(r.files) > known {
-		r.watch(r.files[len(r.files)-1].File)
 	}
 	return found, nil
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 	"math"
-	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -54,11 +54,11 @@ type stream struct {
 	budget     int64  // how many more marks the stream may read; once it is used up, all later output has no time
 }
 
-func newStream(top files.Place, name string, watch func(*os.File)) *stream {
+func newStream(top files.Place, name string) *stream {
 	in := func(name string) files.Place { return files.Place{Root: top.Root, Rel: name, Virtual: name} }
 	return &stream{
 		name: name, budget: maxMarks,
-		output: rotated{place: in(name), most: maxFiles, watch: watch, open: open},
+		output: rotated{place: in(name), most: maxFiles, open: open},
 		marks:  rotated{place: in(outputtimes.FileName(name)), most: maxMarkFiles, open: open},
 	}
 }
@@ -219,7 +219,8 @@ func (s *stream) hasMark() bool {
 }
 
 // read returns the next piece, which ends before the first span with a rank above lastRank. hasOutput must have returned true.
-func (s *stream) read(lastRank int64, wholeRunes bool) (Piece, error) {
+// The piece's data are in *buffer, which grows as needed.
+func (s *stream) read(buffer *[]byte, lastRank int64, wholeRunes bool) (Piece, error) {
 	type timed struct{ start, unixMillis int64 }
 	size := s.output.files[0].size
 	limit := s.offset + min(size-s.offset, pieceBytes)
@@ -233,7 +234,9 @@ func (s *stream) read(lastRank int64, wholeRunes bool) (Piece, error) {
 		end = min(s.spanEnd, limit)
 	}
 	// A character that two spans share belongs to the first, so read a little more.
-	data := make([]byte, min(end-s.offset+utf8.UTFMax-1, size-s.offset))
+	want := int(min(end-s.offset+utf8.UTFMax-1, size-s.offset))
+	*buffer = slices.Grow((*buffer)[:0], want)
+	data := (*buffer)[:want]
 	n, err := s.output.files[0].ReadAt(data, s.offset)
 	if n < len(data) { // the task has truncated the file, so measure it again next time
 		s.output.files[0].size = 0

@@ -43,21 +43,19 @@ type Options struct {
 	Raw bool
 	// Cursor is a result of Log.Cursor, or empty. It replaces the limits. If its file is gone, the Log begins with the oldest one.
 	Cursor string
-
-	// Watch, unless nil, gets each output file when the Log has opened it. The Log still owns the file.
-	Watch func(*os.File)
 }
 
 // Log reads the output of one task. It is not safe for concurrent use, and the caller must close it.
 type Log struct {
 	streams []*stream
-	skipped bool // output before the next piece is missing, and Next has not reported it yet
+	skipped bool   // output before the next piece is missing, and Next has not reported it yet
+	buffer  []byte // has the data of the last piece; nil once all output is read, so a quiet Log keeps no buffer
 }
 
 // Piece is output of one stream. It need not be whole lines.
 type Piece struct {
 	Stream  string
-	Data    []byte
+	Data    []byte        // valid until the next call of Next
 	Times   []web.LogTime // of the lines in Data
 	Skipped bool          // output before Data is missing
 	// Overtaken means that rotation has deleted the file before that of Data while the Log had it open, or the file of Options.Cursor.
@@ -78,7 +76,7 @@ func Open(top files.Place, o Options) (*Log, error) {
 	}
 	l := &Log{}
 	for i, name := range o.Streams {
-		s := newStream(top, name, o.Watch)
+		s := newStream(top, name)
 		l.streams = append(l.streams, s)
 		var err error
 		if o.Cursor == "" {
@@ -149,6 +147,7 @@ func (l *Log) Next(wholeRunes bool) (Piece, error) {
 		}
 	}
 	if len(ready) == 0 {
+		l.buffer = nil
 		return Piece{}, nil
 	}
 	first, lastRank := ready[0], int64(math.MaxInt64)
@@ -159,11 +158,22 @@ func (l *Log) Next(wholeRunes bool) (Piece, error) {
 		}
 		lastRank = second.stamp.rank
 	}
-	p, err := first.read(lastRank, wholeRunes)
+	p, err := first.read(&l.buffer, lastRank, wholeRunes)
 	if len(p.Data) > 0 {
 		p.Skipped, l.skipped = l.skipped, false
 	}
 	return p, err
+}
+
+// Newest returns the newest file that l has found of each stream, or nil for a stream without a file. The Log still owns the files.
+func (l *Log) Newest() []*os.File {
+	newest := make([]*os.File, len(l.streams))
+	for i, s := range l.streams {
+		if n := len(s.output.files); n > 0 {
+			newest[i] = s.output.files[n-1].File
+		}
+	}
+	return newest
 }
 
 // Lost returns why the files that l is reading lack output at unknown places, or "". Pieces report what rotation has deleted.

@@ -328,8 +328,7 @@ func TestCharactersStayWhole(t *testing.T) {
 // TestTaskChangesItsFiles follows a task that truncates and removes its output.
 func TestTaskChangesItsFiles(t *testing.T) {
 	s := sandbox{t, t.TempDir()}
-	var watched int
-	l := s.open(func(o *Options) { o.Watch = func(*os.File) { watched++ } })
+	l := s.open(nil)
 	defer l.Close()
 	s.write("stdout", "first\n", 1)
 	expect(t, "at first", s.drain(l), "first\n")
@@ -343,8 +342,8 @@ func TestTaskChangesItsFiles(t *testing.T) {
 	long := strings.Repeat("x", 3*pieceBytes)
 	s.write("stdout", long)
 	expect(t, "from a new file", s.drain(l), long)
-	if watched != 3 {
-		t.Errorf("%d files were watched, want 3", watched)
+	if info, err := l.Newest()[0].Stat(); err != nil || info.Size() != int64(len(long)) {
+		t.Errorf("the newest file of stdout is not the new one: %v, %v", info, err)
 	}
 }
 

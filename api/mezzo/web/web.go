@@ -105,6 +105,7 @@ type LogEvent struct {
 	Stream  string `json:"stream,omitempty"`  // "stdout" or "stderr"
 	Text    string `json:"text,omitempty"`    // any piece of the output; invalid UTF-8 is replaced
 	Data    []byte `json:"data,omitempty"`    // with the parameter bytes, the exact output instead of Text
+	Length  int    `json:"length,omitempty"`  // with the parameter raw, so many bytes of output follow the event's newline
 	Skipped bool   `json:"skipped,omitempty"` // some output before Text is missing: not asked for, or rotated away
 	Gap     bool   `json:"gap,omitempty"`     // the log was rotated before it was read, so output before Text may be missing
 	Cursor  string `json:"cursor,omitempty"`  // resumes the log after this event

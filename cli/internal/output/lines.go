@@ -10,24 +10,25 @@ import (
 	"time"
 )
 
-// LineWriter is an io.Writer that splits a task's output into lines and calls print for each. Call
-// Flush at the end to print an unterminated last line.
+// LineWriter is an io.Writer that splits a task's output into lines, and formats each. It prints the lines of one Write together,
+// because a system call for each line would cost more than all the rest. Call Flush at the end to print an unterminated last line.
 type LineWriter struct {
-	Print       func(line []byte) error // receives each line without its newline
-	partialLine []byte                  // the last line, which has not ended yet
+	Format func(out, line []byte) []byte // appends the text for a line, which has no newline, to out
+	Print  func(text []byte) error       // receives the text for whole lines, and must not keep it
+
+	partialLine []byte // the last line, which has not ended yet
+	text        []byte // formatted, and not printed yet
 }
 
 // JSONLines returns a writer that prints each line as a JSON object, for `mezzo logs -o json`.
 // Invalid UTF-8 is replaced.
 func JSONLines(stream string, w io.Writer, timestamps bool) *LineWriter {
-	return &LineWriter{Print: func(line []byte) error {
+	return &LineWriter{Print: PrintTo(w, &sync.Mutex{}), Format: func(out, line []byte) []byte {
 		at := ""
 		if timestamps {
 			at, line = CutTime(line)
 		}
-		e := json.NewEncoder(w)
-		e.SetEscapeHTML(false)
-		return e.Encode(struct {
+		return AppendJSON(out, struct {
 			Stream string `json:"stream"`
 			Line   string `json:"line"`
 			Time   string `json:"time,omitempty"`
@@ -35,43 +36,80 @@ func JSONLines(stream string, w io.Writer, timestamps bool) *LineWriter {
 	}}
 }
 
+// AppendJSON appends an object that contains only strings to out, as a line of JSON.
+func AppendJSON(out []byte, object any) []byte {
+	buffer := bytes.NewBuffer(out)
+	e := json.NewEncoder(buffer)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(object) // strings can always be encoded
+	return buffer.Bytes()
+}
+
 // LabelledLines returns a writer that prefixes each line with label. All writers to w must share mu,
 // so that their lines don't interleave.
 func LabelledLines(label string, mu *sync.Mutex, w io.Writer) *LineWriter {
-	return &LineWriter{Print: func(line []byte) error {
+	return &LineWriter{Format: WithPrefix(label + " | "), Print: PrintTo(w, mu)}
+}
+
+// WithPrefix returns a LineWriter.Format that puts prefix before each line.
+func WithPrefix(prefix string) func(out, line []byte) []byte {
+	return func(out, line []byte) []byte { return append(append(append(out, prefix...), line...), '\n') }
+}
+
+// PrintTo returns a LineWriter.Print that writes to w while it holds mu.
+func PrintTo(w io.Writer, mu *sync.Mutex) func(text []byte) error {
+	return func(text []byte) error {
 		mu.Lock()
 		defer mu.Unlock()
-		_, err := fmt.Fprintf(w, "%s | %s\n", label, line)
+		_, err := w.Write(text)
 		return err
-	}}
+	}
 }
 
 // maxLineBytes is the size at which LineWriter prints a buffered line without waiting for its
 // newline.
 const maxLineBytes = 1 << 20
 
+// printBytes is the size from which formatted text is printed without waiting for further lines.
+const printBytes = 128 << 10
+
 func (l *LineWriter) Write(p []byte) (int, error) {
-	l.partialLine = append(l.partialLine, p...)
-	for {
-		line, rest, whole := bytes.Cut(l.partialLine, []byte("\n"))
-		if !whole && len(line) < maxLineBytes {
-			return len(p), nil
+	for rest := p; len(rest) > 0; {
+		line, after, whole := bytes.Cut(rest, []byte("\n"))
+		rest = after
+		if !whole || len(l.partialLine) > 0 {
+			l.partialLine = append(l.partialLine, line...)
+			line = l.partialLine
 		}
-		if err := l.Print(line); err != nil {
-			return 0, err
+		if whole || len(line) >= maxLineBytes {
+			l.text = l.Format(l.text, line)
+			l.partialLine = l.partialLine[:0]
 		}
-		l.partialLine = rest
+		if len(l.text) >= printBytes || len(rest) == 0 {
+			if err := l.print(); err != nil {
+				return 0, err
+			}
+		}
 	}
+	return len(p), nil
 }
 
 // Flush prints what was written after the last newline.
 func (l *LineWriter) Flush() error {
-	if len(l.partialLine) == 0 {
+	if len(l.partialLine) > 0 {
+		l.text = l.Format(l.text, l.partialLine)
+		l.partialLine = nil
+	}
+	return l.print()
+}
+
+func (l *LineWriter) print() error {
+	text := l.text
+	if len(text) == 0 {
 		return nil
 	}
-	line := l.partialLine
-	l.partialLine = nil
-	return l.Print(line)
+	l.text = text[:0]
+	return l.Print(text)
 }
 
 // LastLines returns the last n lines of text, like `tail -n`.
@@ -89,6 +127,18 @@ func TimePrefix(at time.Time) string {
 		return UnknownTime + " "
 	}
 	return at.UTC().Format(TimeLayout) + " "
+}
+
+// TimePrefixes returns a function like TimePrefix that formats a time only once for all the lines that have arrived together.
+func TimePrefixes() func(time.Time) string {
+	var last time.Time
+	prefix := TimePrefix(last)
+	return func(at time.Time) string {
+		if !at.Equal(last) {
+			last, prefix = at, TimePrefix(at)
+		}
+		return prefix
+	}
 }
 
 // CutTime separates the time that TimePrefix has put before a line. at is empty if the line has none.
