@@ -6,10 +6,11 @@ import mezzo
 from mezzo import api
 from mezzo.client import read_log
 
+LOST: api.WebLogEvent = {"end": True, "lost": "full disk"}
 REMOVED: list[api.WebLogEvent] = [{"text": "o\nthree\n", "skipped": True}, {"end": True, "removed": True}]
 
 
-@pytest.mark.parametrize("events", [[{"text": "three\n", "gap": True}], [{"text": "three\n"}, {"end": True, "lost": "full disk"}], REMOVED])
+@pytest.mark.parametrize("events", [[{"text": "three\n", "gap": True}, {"end": True}], [{"text": "three\n"}, LOST], REMOVED])
 def test_missing_output_raises(events: list[api.WebLogEvent]) -> None:
     with pytest.raises(mezzo.Incomplete) as raised:
         read_log(events)

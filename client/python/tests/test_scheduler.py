@@ -71,7 +71,7 @@ class Handler(BaseHTTPRequestHandler):
         if self.headers["Authorization"] != "Basic YmF0Y2g6cw==":  # batch:s
             return self.answer(401, "wrong secret")
         if self.path.startswith("/relay/a/task/log?framework=F&"):
-            return self.answer(200, {"text": "42\n"})
+            return self.answer(200, {"text": "42\n", "end": True})
         failures = m.fail.get(body["type"] if self.command == "POST" else self.command)
         status = failures.pop(0) if failures else 200
         if self.command == "PUT" and body["version"] != m.version:

@@ -34,10 +34,10 @@ func TestTypes(t *testing.T) {
 	run(t, append(python, "pytest", "-p", "no:cacheprovider", "tests/test_generated.py")...)
 }
 
-// TestScheduler runs the unit tests of the class Scheduler, which need only the standard library.
+// TestScheduler runs the unit tests of the class Scheduler and of its transport, which need only the standard library.
 func TestScheduler(t *testing.T) {
 	testenv.NeedProgram(t, native.Python)
-	run(t, "env", "PYTHONPATH=src", native.Python, "-B", "-m", "unittest", "tests/test_scheduler.py")
+	run(t, "env", "PYTHONPATH=src", native.Python, "-B", "-m", "unittest", "tests/test_scheduler.py", "tests/test_transport.py")
 }
 
 func TestClient(t *testing.T) {

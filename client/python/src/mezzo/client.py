@@ -1,26 +1,30 @@
 """The client, and the one-off jobs that it starts."""
 
+from __future__ import annotations
+
 import base64
 import logging
 import os
-import secrets
 import threading
 import time
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import closing, suppress
-from typing import Any, Self, cast
+from typing import TYPE_CHECKING, Any, Self, cast
 
-from . import api
 from .errors import Error, Incomplete, Refused, Unavailable
 from .login import Login, load
+from .operations import Operations
 from .transport import PAUSE_SECONDS, Transport
+
+if TYPE_CHECKING:
+    from . import api
 
 log = logging.getLogger("mezzo")
 
 GAP_NOTE = "\n[mezzo: output may be missing here, because the log was rotated before it was read]\n"
 
 
-class Client(api.Operations):
+class Client(Operations):
     """Calls one cluster. Several threads may use it at once.
 
     context, master and team mean the same as the flags of mezzo's commands, and have the same defaults. A login replaces
@@ -43,7 +47,7 @@ class Client(api.Operations):
 
         The prerequisites in terms may be names, as for find. If this process runs in a task, that is the job's driver.
         """
-        submission: api.ServicesOneOffSubmission = {"id": f"{job['name']}-{secrets.token_hex(6)}", "job": job, "attached": attached}
+        submission: api.ServicesOneOffSubmission = {"id": f"{job['name']}-{os.urandom(6).hex()}", "job": job, "attached": attached}
         if terms:
             submission["terms"] = terms.copy()
             if terms.get("after"):
@@ -90,7 +94,8 @@ class Job:
         self._released = False
         self._refusal = ""  # why this object must not change or kill the job
         updates = client.watch_one_off(self.id, attach=attached)
-        self._note(next(updates, api.ServicesOneOffUpdate()))  # so that the caller gets a refusal
+        if first := next(updates, None):  # so that the caller gets a refusal
+            self._note(first)
         threading.Thread(target=self._follow, args=(updates,), name=f"mezzo {self.id}", daemon=True).start()
 
     @property
@@ -128,7 +133,7 @@ class Job:
         self._check_named()
         if "after" in values:
             values["after"] = _with_ids(self._client, values["after"])
-        self._client.change_one_off(cast(api.ServicesOneOffChange, {**values, "id": self.id}))
+        self._client.change_one_off(cast("api.ServicesOneOffChange", {**values, "id": self.id}))
 
     def _check_named(self) -> None:
         if self._refusal:
@@ -146,7 +151,7 @@ class Job:
         if "agent_id" not in state:
             return ""
         task_id = f"{self.id}~{state['retried'] + 1}" if state.get("retried") else self.id
-        return read_log(self._client.get_log(state["agent_id"], state["framework_id"], task_id, tail="all", lines=tail), tail)
+        return read_log(self._client.get_log(state["agent_id"], state["framework_id"], task_id, tail="all", lines=tail, raw=True), tail)
 
     def __str__(self) -> str:
         return f"job {self.id} ({self.state['state']}): {self.state.get('message', 'no message')}"
@@ -200,7 +205,7 @@ def read_log(events: Iterable[api.WebLogEvent], tail: int | None = None) -> str:
 
     It raises Unavailable if the agent could not send its answer, and Incomplete if the agent lacks a part of the text.
     """
-    parts, missing, lacks_lines = [], "", False
+    parts, missing, lacks_lines, ended = [], "", False, False
     for event in events:
         if event.get("error"):
             raise Unavailable(f"can't read the log: {event['error']}")
@@ -213,6 +218,9 @@ def read_log(events: Iterable[api.WebLogEvent], tail: int | None = None) -> str:
         if event.get("removed") and lacks_lines:
             missing = "the agent has removed the task's sandbox, so only the last lines are left"
         missing = event.get("lost") or missing
+        ended = event.get("end", ended)
+    if not ended:
+        raise Unavailable("can't read the log: the connection broke before its end")
     if missing:
         raise Incomplete(missing, "".join(parts))
     return "".join(parts)

@@ -97,7 +97,7 @@ class Scheduler:
 
     def output(self, key: str) -> str:
         """Returns the standard output of a task, from the log on its agent."""
-        return read_log(self.client.get_log(*self._address(key), stream="stdout", tail="all"))
+        return read_log(self.client.get_log(*self._address(key), stream="stdout", tail="all", raw=True))
 
     def read_file(self, key: str, path: str) -> bytes:
         """Returns a file that a task has written below $MESOS_SANDBOX. It raises Refused with the status 404 if there is none."""

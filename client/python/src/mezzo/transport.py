@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode, urlsplit
 
-from . import trust
+from . import connections
+from .connections import Connection, Response
 from .errors import Error, LoginRequired, Refused, Unavailable
 from .login import Login
 
-CONNECT_SECONDS = 5.0
 ANSWER_SECONDS = 30.0
 SILENCE_SECONDS = 10.0  # for streams that have a heartbeat each second
 PAUSE_SECONDS = 0.5  # between two attempts
@@ -70,21 +70,28 @@ class Transport:
     def read(self, request: Request) -> bytes:
         return self._call(request, ANSWER_SECONDS, _read)
 
-    def open(self, request: Request, silence: float | None) -> http.client.HTTPResponse:
+    def open(self, request: Request, silence: float | None) -> Response:
         """Returns a response that the caller must close. A read from it fails after silence seconds without data."""
         return self._call(request, silence, lambda response: response)
 
     def lines(self, request: Request) -> Generator[Any, None, None]:
-        """Yields the values of a stream. It raises Unavailable if the stream breaks."""
+        """Yields the values of a stream. It raises Unavailable if the stream breaks.
+
+        With the parameter raw, the output of a log follows its event as bytes. The event then gets that output as its text.
+        """
         silence = SILENCE_SECONDS if request.path in HEARTBEATS else None
         with self.open(request, silence) as response:
             try:
                 while line := response.readline(MAX_LINE_BYTES):
-                    yield json.loads(line)
+                    value = json.loads(line)
+                    if request.query.get("raw") and "length" in value:
+                        value["text"] = _read_exactly(response, value.pop("length")).decode(errors="replace")
+                    yield value
             except (OSError, ValueError, http.client.HTTPException) as e:
                 raise Unavailable(f"the stream of {request.path} broke: {e}") from e
+            response.release()
 
-    def _call(self, request: Request, silence: float | None, take: Callable[[http.client.HTTPResponse], T]) -> T:
+    def _call(self, request: Request, silence: float | None, take: Callable[[Response], T]) -> T:
         deadline = time.monotonic() + self._patience
         while True:
             login = self.login()
@@ -114,33 +121,34 @@ class Transport:
                 raise Unavailable(f"no master leads, or none can be reached: {why}")
             time.sleep(PAUSE_SECONDS)
 
-    def _send(self, login: Login, address: str, request: Request, silence: float | None) -> http.client.HTTPResponse:
+    def _send(self, login: Login, address: str, request: Request, silence: float | None) -> Response:
         """Returns the successful response of one master. The caller must close it."""
-        headers = {"Connection": "close", **request.headers, **_credentials(login, address)}
+        headers = {**request.headers, **_credentials(login, address)}
         if self._team:
             headers["Mezzo-Team"] = self._team
         body = None
         if request.body is not None:
             body = json.dumps(request.body).encode()
             headers["Content-Type"] = "application/json"
-        connection = http.client.HTTPConnection(address, timeout=CONNECT_SECONDS)
+        target, repeatable = request.target(), request.repeatable()
+
+        def send(connection: Connection) -> Response:
+            response = connection.send(request.method, target, body, headers, silence or ANSWER_SECONDS)
+            connection.sock.settimeout(silence)
+            return response
+
+        kept = connections.take(login, address, repeatable)
         try:
-            if login.authority:
-                connection.sock = trust.connect(login, connection.host, connection.port, address in login.masters, CONNECT_SECONDS)
-            else:
-                connection.connect()
-        except OSError as e:
-            raise _Elsewhere(e) from e
-        with connection.sock as sock:  # the response keeps the socket open
-            sock.settimeout(silence or ANSWER_SECONDS)
-            connection.request(request.method, request.target(), body, headers)
-            response = http.client.HTTPResponse(sock, method=request.method)
-            response.begin()
-            sock.settimeout(silence)
+            response = send(kept or _connect(login, address))
+        except (ConnectionError, ssl.SSLError):
+            if not (kept and repeatable):
+                raise
+            response = send(_connect(login, address))  # the master may close an unused connection at any time
         if response.status < 300:
             return response
         with response:
             message = _message(response.read(MAX_REFUSAL_BYTES)) or response.reason
+            response.release()
         if response.status == 307:
             raise _Elsewhere("it does not lead", urlsplit(response.getheader("Location", "")).netloc)
         if response.status == 503 and response.getheader("Retry-After"):
@@ -154,13 +162,30 @@ class Transport:
         raise Refused(response.status, message)
 
 
-def _read(response: http.client.HTTPResponse) -> bytes:
+def _connect(login: Login, address: str) -> Connection:
+    try:
+        return Connection(login, address)
+    except OSError as e:
+        raise _Elsewhere(e) from e
+
+
+def _read_exactly(response: Response, length: int) -> bytes:
+    if not 0 <= length <= MAX_LINE_BYTES:
+        raise ValueError(f"an event announces {length} bytes")
+    data = response.read(length)
+    if len(data) < length:
+        raise http.client.IncompleteRead(b"", length - len(data))
+    return data
+
+
+def _read(response: Response) -> bytes:
     with response:
         data = response.read(MAX_ANSWER_BYTES + 1)
         if len(data) > MAX_ANSWER_BYTES:
             raise Error(f"the answer has more than {MAX_ANSWER_BYTES >> 20} MiB: ask for less")
         if response.length:
             raise http.client.IncompleteRead(b"", response.length)
+        response.release()
         return data
 
 
