@@ -94,6 +94,8 @@ type cluster struct {
 	leader  atomic.Pointer[testMaster]
 	resign  func()
 	client  *push.Client
+
+	upgrading atomic.Bool // some machine runs the previous release
 }
 
 type testMaster struct {
@@ -113,6 +115,8 @@ func startCluster(t testing.TB) *cluster {
 			Log: quiet, Variables: c.log, Masters: func() []string { return c.addresses(m) }, Guard: func() *guard.Guard { return open },
 			Ledger: sync.OnceValue(func() *ledger.Ledger { return ledger.New(nil) }),
 			Uses:   func(context.Context) ([]uploads.Use, error) { return nil, nil },
+
+			IsCurrent: func() bool { return !c.upgrading.Load() },
 		}))
 		server := httptest.NewServer(m)
 		t.Cleanup(server.Close)

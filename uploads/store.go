@@ -72,6 +72,8 @@ type Deps struct {
 	Guard func() *guard.Guard
 	// Ledger returns the master's accounts. The Store calls it only while it leads.
 	Ledger func() *ledger.Ledger
+	// IsCurrent reports whether all masters and agents run this release. The Store calls it only while it serves a request.
+	IsCurrent func() bool
 	// Uses returns all that tasks and services refer to. While it fails, nothing is collected.
 	Uses func(ctx context.Context) ([]uploads.Use, error)
 }

@@ -50,6 +50,9 @@ func (s *Store) serveUser(w http.ResponseWriter, r *http.Request) (err error) {
 	}
 	switch path := httpserve.Normalize(r.URL.Path, "/master"); {
 	case path == uploads.UserPath && isRead(r):
+		if s.deps.IsCurrent() {
+			w.Header().Set(uploads.LayersHeader, strconv.Itoa(uploads.MaxLayers))
+		}
 		respondJSON(w, http.StatusOK, struct{}{})
 		return nil
 	case path == uploads.ListPath && isRead(r):

@@ -28,6 +28,8 @@ type upload struct {
 	blobs     []blob
 	manifests []manifest        // an index comes after its manifests
 	keys      map[string]string // as in bundle.Archive
+
+	mostlyPresent bool // it has many blobs, of which the masters usually have most
 }
 
 // blob is a layer, a configuration or a bundle.
@@ -55,19 +57,27 @@ func (c *Client) Bundle(ctx context.Context, a *bundle.Archive) error {
 
 // NamedBundle uploads a bundle and tags it, so that the masters keep it until Remove.
 func (c *Client) NamedBundle(ctx context.Context, a *bundle.Archive, name uploads.Image) error {
-	empty := ocispec.DescriptorEmptyJSON
-	content, err := json.Marshal(ocispec.Manifest{
-		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest, ArtifactType: uploads.BundleType,
-		Config: empty, Layers: []ocispec.Descriptor{{MediaType: ocispec.MediaTypeImageLayer, Digest: a.Bundle.Digest, Size: a.Size}},
-	})
-	if err != nil {
-		return err
-	}
 	u := bundleUpload(a)
 	u.name, u.tag = name.Name, name.Tag
+	if err := u.addManifest(uploads.BundleType); err != nil {
+		return err
+	}
+	return c.push(ctx, u)
+}
+
+// addManifest adds a manifest whose layers are the blobs of u, and its empty configuration.
+func (u *upload) addManifest(artifactType string) error {
+	empty := ocispec.DescriptorEmptyJSON
+	m := ocispec.Manifest{
+		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest, ArtifactType: artifactType, Config: empty,
+	}
+	for _, b := range u.blobs {
+		m.Layers = append(m.Layers, ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: b.digest, Size: b.size})
+	}
+	content, err := json.Marshal(m)
 	u.blobs = append(u.blobs, blob{empty.Digest, empty.Size, func(w io.Writer) error { _, err := w.Write(empty.Data); return err }})
 	u.manifests = []manifest{{ocispec.MediaTypeImageManifest, content}}
-	return c.push(ctx, u)
+	return err
 }
 
 func bundleUpload(a *bundle.Archive) upload {
@@ -102,8 +112,14 @@ func (l leader) sendAll(ctx context.Context, u upload, m *meter) error {
 			p.TotalBytes += b.size
 		}
 	})
-	for _, b := range u.blobs {
-		if err := l.sendBlob(ctx, u.name, b, m); err != nil {
+	present := make([]bool, len(u.blobs))
+	if u.mostlyPresent {
+		present = l.findPresent(ctx, u.name, u.blobs)
+	}
+	for i, b := range u.blobs {
+		if present[i] {
+			m.update(func(p *Progress) { p.PresentBytes += b.size })
+		} else if err := l.sendBlob(ctx, u.name, b, m); err != nil {
 			return err
 		}
 	}

@@ -48,7 +48,7 @@ func (u *uploadsFeature) start(
 	u.cfg.Dir = filepath.Join(workDir, "uploads")
 	u.store, err = uploads.Open(u.cfg, uploads.Deps{
 		Log: d.Log, Variables: ens.State(), Masters: ens.Masters, TLS: tlsToMasters(machine), NeedCertificates: d.RequiresMachineCerts(),
-		Guard: func() *guard.Guard { return u.master.Guard() }, Uses: u.uses,
+		Guard: func() *guard.Guard { return u.master.Guard() }, Uses: u.uses, IsCurrent: func() bool { return u.master.IsCurrent() },
 		Ledger: func() *ledger.Ledger { return u.master.Ledger() }, Supervisor: d.Supervisor,
 	})
 	if err != nil {

@@ -2,6 +2,7 @@
 //
 // The archive depends only on names, contents, permissions and the targets of symlinks. Times, owners and
 // the write permission of group and others are left out, so two checkouts of a repository have the same digest.
+// Only a Layer also has modification times.
 package bundle
 
 import (
@@ -16,6 +17,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/opencontainers/go-digest"
 
@@ -49,7 +51,7 @@ type Archive struct {
 	// Keys maps each text in the archive that may be a cluster's key to its file. package push checks them with the cluster.
 	Keys map[string]string
 
-	// Only PackProject sets these.
+	// Only PackProject and ScanProject set these.
 	Unusable []string // left out because they are devices, pipes or sockets, or have a reserved name
 	Dangling []string // symlinks whose target the archive lacks
 	// OuterDirs maps each of Dangling that leads to a directory outside of the source to its target. A program may take it for empty.
@@ -67,6 +69,8 @@ type entry struct {
 	source  string
 	content []byte
 	target  string // of a symlink
+
+	modified time.Time // only ScanProject sets it
 }
 
 // soleFile is the name of the file in the archive of a single file.
@@ -179,14 +183,20 @@ func checkLimits(entries int, size int64) error {
 }
 
 // hash sets the digest and the size.
-func (a *Archive) hash() error {
-	digester := digest.SHA256.Digester()
-	counted := &counter{Writer: digester.Hash()}
-	if err := a.Write(counted); err != nil {
+func (a *Archive) hash() (err error) {
+	if a.Bundle.Digest, a.Size, err = digestOf(a.Write); err != nil {
 		return err
 	}
-	a.Bundle.Digest, a.Size, a.Entries = digester.Digest(), counted.bytes, len(a.entries)
+	a.Entries = len(a.entries)
 	return checkLimits(a.Entries, a.Size)
+}
+
+// digestOf returns the digest and the size of what write writes.
+func digestOf(write func(io.Writer) error) (_ digest.Digest, size int64, err error) {
+	digester := digest.SHA256.Digester()
+	counted := &counter{Writer: digester.Hash()}
+	err = write(counted)
+	return digester.Digest(), counted.bytes, err
 }
 
 type counter struct {
@@ -202,17 +212,25 @@ func (c *counter) Write(p []byte) (int, error) {
 // Write reads the files again and writes the tar archive. If one has changed since Pack, Write fails or the
 // archive has another digest.
 func (a *Archive) Write(w io.Writer) error {
+	return a.write(w, slices.Sorted(maps.Keys(a.entries)), false /* withTimes */) // a directory sorts before its content
+}
+
+// write writes a tar archive of some entries.
+func (a *Archive) write(w io.Writer, names []string, withTimes bool) error {
 	tw := tar.NewWriter(w)
-	for _, name := range slices.Sorted(maps.Keys(a.entries)) { // a directory sorts before its content
-		if err := a.entries[name].write(tw, name); err != nil {
+	for _, name := range names {
+		if err := a.entries[name].write(tw, name, withTimes); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return tw.Close()
 }
 
-func (e entry) write(tw *tar.Writer, name string) error {
+func (e entry) write(tw *tar.Writer, name string, withTime bool) error {
 	h := &tar.Header{Name: name, Typeflag: tar.TypeReg, Size: e.size, Mode: int64(e.mode & 0o755), Format: tar.FormatGNU}
+	if withTime {
+		h.ModTime, h.Format = archiveTime(e.modified), tar.FormatPAX // the other formats have only seconds
+	}
 	switch e.mode.Type() {
 	case fs.ModeDir:
 		h.Typeflag = tar.TypeDir

@@ -33,6 +33,15 @@ func PackProject(source string, o ProjectOptions) (*Archive, error) {
 	if info, err := os.Stat(source); err != nil || !info.IsDir() {
 		return Pack(source, Options{IsKey: o.IsKey})
 	}
+	a, err := ScanProject(source, o)
+	if err != nil {
+		return nil, err
+	}
+	return a, a.hash()
+}
+
+// ScanProject is like PackProject for a directory, but does not set Bundle, Size and Entries. It is for callers of Archive.Layers.
+func ScanProject(source string, o ProjectOptions) (*Archive, error) {
 	s, err := newScreen(&Archive{Source: source, entries: map[string]entry{}}, o.IsKey)
 	if err != nil {
 		return nil, err
@@ -55,7 +64,7 @@ func PackProject(source string, o ProjectOptions) (*Archive, error) {
 		}
 	}
 	p.findDangling()
-	return p.Archive, p.hash()
+	return p.Archive, nil
 }
 
 // Content returns the number of files and symlinks in a, and the sum of their sizes in bytes.
@@ -144,7 +153,7 @@ func (p *project) add(name string, child fs.DirEntry, r *rules) error {
 			return err
 		}
 	}
-	file, e := filepath.Join(p.root, name), entry{mode: info.Mode()}
+	file, e := filepath.Join(p.root, name), entry{mode: info.Mode(), modified: info.ModTime()}
 	if info.Mode().IsRegular() {
 		e.source, e.size = file, info.Size()
 	} else if !info.IsDir() {

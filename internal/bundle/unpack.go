@@ -33,6 +33,7 @@ var limits = tarball.Limits{Bytes: uploads.MaxBundleBytes, Entries: uploads.MaxB
 // Unpack extracts a tar archive into the empty directory dir. The archive may be hostile. Unpack creates only
 // files, directories and symlinks, without special bits, and within the limits in package uploads. It never
 // replaces a file and never writes through a symlink. After an error, dir may contain a part of the archive.
+// All entries without a modification time get the same one, so that make finds none of them out of date.
 //
 // Errors: errs.Invalid, errs.Exhausted; those of r and of the file system.
 func Unpack(r io.Reader, dir string, modes Modes) error {
@@ -41,7 +42,7 @@ func Unpack(r io.Reader, dir string, modes Modes) error {
 		return err
 	}
 	defer root.Close()
-	u := &unpacker{modes: modes, seen: map[string]bool{}}
+	u := &unpacker{modes: modes, seen: map[string]bool{}, began: time.Now()}
 	err = tarball.Extract(io.LimitReader(r, uploads.MaxBundleBytes), root, tarball.Options{
 		Admit: u.admit, ExactModes: true, OpenEnded: true, Budget: tarball.NewBudget(context.Background(), limits),
 	})
@@ -58,6 +59,7 @@ func Unpack(r io.Reader, dir string, modes Modes) error {
 type unpacker struct {
 	modes Modes
 	seen  map[string]bool // the paths of its files and symlinks
+	began time.Time
 }
 
 // entryPath returns the clean path of an entry.
@@ -69,7 +71,7 @@ func entryPath(h *tar.Header) (string, error) {
 	return name, err
 }
 
-// admit refuses an entry that a bundle can't have, and sets the mode that it gets.
+// admit refuses an entry that a bundle can't have, and sets the mode and the time that it gets.
 func (u *unpacker) admit(h *tar.Header) error {
 	name, err := entryPath(h)
 	if err != nil {
@@ -92,7 +94,10 @@ func (u *unpacker) admit(h *tar.Header) error {
 	default:
 		return fmt.Errorf("a bundle can contain only files, directories and symlinks: %w", errs.Invalid)
 	}
-	h.Mode, h.ModTime = u.perm(h.Mode), time.Time{} // a bundle has no times
+	h.Mode = u.perm(h.Mode)
+	if h.ModTime.Equal(noTime) {
+		h.ModTime = u.began
+	}
 	return nil
 }
 

@@ -25,6 +25,12 @@ import (
 	"mezzo/api/mezzo/uploads"
 )
 
+// What one account can add to the log.
+const (
+	maxRecords = 20_000  // blobs and tags
+	maxRefs    = 200_000 // references from manifests to blobs
+)
+
 // logLimit returns a limit on what the owners add to the log. It has the same accounts as the limit on their space.
 func logLimit(space ledger.Limit, what string, each int64) ledger.Limit {
 	return ledger.Limit{What: what, Each: each, Total: 10 * each, Fix: "remove some with `mezzo image rm`", JoinsTeams: space.JoinsTeams}
@@ -56,8 +62,8 @@ type shelf struct {
 func New(space ledger.Limit) *Catalog {
 	return &Catalog{
 		bytes: ledger.NewPool(space), owners: map[string]*shelf{}, holds: map[digest.Digest]int{},
-		records: ledger.NewPool(logLimit(space, "blobs and tags of uploads", 20_000)),
-		refs:    ledger.NewPool(logLimit(space, "layers in all uploaded images", 200_000)),
+		records: ledger.NewPool(logLimit(space, "blobs and tags of uploads", maxRecords)),
+		refs:    ledger.NewPool(logLimit(space, "layers in all uploaded images", maxRefs)),
 	}
 }
 

@@ -71,7 +71,7 @@ func (s *shelf) removals(owner string, garbage blobSet) (changes []Change) {
 }
 
 // Collect returns the changes that remove the blobs that nothing has needed for the time delay. uses must
-// list all that tasks and services need now. The bundles with only weak uses get half of their owner's space: each edit of a job's
+// list all that tasks and services need now. The bundles with only weak uses get half of their owner's limits: each edit of a job's
 // directory adds one, and they have no name by which a user could remove them.
 func (c *Catalog) Collect(now time.Time, delay time.Duration, uses []uploads.Use) (changes []Change) {
 	byOwner, forRetries := map[string][]uploads.Use{}, map[string][]uploads.Use{}
@@ -93,9 +93,13 @@ func (c *Catalog) Collect(now time.Time, delay time.Duration, uses []uploads.Use
 				s.reach(kept, d)
 			}
 		}
-		wanted, limit := c.needed(owner, forRetries[owner]), c.bytes.Limit()
-		maps.DeleteFunc(wanted, func(d digest.Digest, _ bool) bool { return needed[d] })
-		s.keepLatest(kept, wanted, limit.Of(limit.Account(owner))/2)
+		wanted, limit := blobSet{}, c.bytes.Limit()
+		for _, u := range forRetries[owner] {
+			if d, err := c.Resolve(u); err == nil && !needed[d] {
+				wanted[d] = true
+			}
+		}
+		s.keepLatest(kept, wanted, needed, limit.Of(limit.Account(owner))/2)
 		garbage := blobSet{}
 		for d := range s.blobs {
 			if !kept[d] {
@@ -107,15 +111,24 @@ func (c *Catalog) Collect(now time.Time, delay time.Duration, uses []uploads.Use
 	return changes
 }
 
-// keepLatest adds those wanted blobs to kept that were used last, and that fit into room bytes together.
-func (s *shelf) keepLatest(kept, wanted blobSet, room int64) {
+// keepLatest adds those wanted bundles to kept that were used last, each with all of its layers. Together they fit into room bytes, and
+// into half of the records and references. A shared layer counts once, and one that is needed anyway does not count.
+func (s *shelf) keepLatest(kept, wanted, needed blobSet, room int64) {
 	latestFirst := func(a, b digest.Digest) int {
 		return cmp.Or(s.used[b].Compare(s.used[a]), s.blobs[b].Pushed.Compare(s.blobs[a].Pushed), cmp.Compare(a, b))
 	}
+	counted, refs := blobSet{}, 0
 	for _, d := range slices.SortedFunc(maps.Keys(wanted), latestFirst) {
-		if room -= s.blobs[d].Size; room >= 0 {
-			kept[d] = true
+		parts := blobSet{}
+		s.reach(parts, d)
+		maps.DeleteFunc(parts, func(part digest.Digest, _ bool) bool { return needed[part] || counted[part] })
+		maps.Copy(counted, parts)
+		room -= s.size(parts)
+		refs += len(s.blobs[d].Refs)
+		if room < 0 || len(counted) > maxRecords/2 || refs > maxRefs/2 {
+			return
 		}
+		s.reach(kept, d)
 	}
 }
 

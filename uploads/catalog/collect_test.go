@@ -63,3 +63,28 @@ func TestFilesForRetriesLeaveRoom(t *testing.T) {
 		}
 	}
 }
+
+// The directories for retries share most layers. Each stays with all of its layers, or goes.
+func TestDirectoriesForRetriesStayWhole(t *testing.T) {
+	c, now, shared := New(limits), time.Unix(1000, 0), digest.FromString("shared")
+	c.Apply(Change{Owner: "ann", Digest: shared, Blob: &Blob{Size: 300}})
+	var uses []uploads.Use
+	var manifests, edits []digest.Digest
+	for i := range 3 {
+		manifest, edit, pushed := digest.FromBytes([]byte{0, byte(i)}), digest.FromBytes([]byte{1, byte(i)}), now.Add(time.Duration(i))
+		c.Apply(Change{Owner: "ann", Digest: edit, Blob: &Blob{Size: 90, Pushed: pushed}}, Change{Owner: "ann", Digest: manifest, Blob: &Blob{
+			Size: 1, Pushed: pushed, MediaType: ocispec.MediaTypeImageManifest, Refs: []digest.Digest{shared, edit}, Directory: true,
+		}})
+		uses = append(uses, uploads.Use{Owner: "ann", Ref: uploads.Bundle{Digest: manifest}.String(), Weak: true})
+		manifests, edits = append(manifests, manifest), append(edits, edit)
+	}
+	c.Collect(now, delay, uses)
+	c.Apply(c.Collect(now.Add(100*delay), delay, uses)...)
+	for d, want := range map[digest.Digest]bool{
+		shared: true, manifests[0]: false, edits[0]: false, manifests[1]: true, edits[1]: true, manifests[2]: true, edits[2]: true,
+	} {
+		if b, kept := c.Blob("ann", d); kept != want {
+			t.Errorf("%.15s is kept: %t, %+v", d, kept, b)
+		}
+	}
+}

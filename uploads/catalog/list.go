@@ -31,7 +31,7 @@ func (c *Catalog) Lister(visible func(owner string) bool) func() uploads.List {
 	}
 }
 
-// list describes each tag, and each manifest that has neither a tag nor an index.
+// list describes each tag, and each image that has neither a tag nor an index.
 func (s *shelf) list(owner string) (all []uploads.Upload) {
 	sizes := map[digest.Digest]int64{}
 	describe := func(d digest.Digest) uploads.Upload {
@@ -57,7 +57,7 @@ func (s *shelf) list(owner string) (all []uploads.Upload) {
 		}
 	}
 	for d, b := range s.blobs {
-		if b.MediaType != "" && !listed[d] {
+		if b.MediaType != "" && !listed[d] && !b.Directory {
 			all = append(all, describe(d))
 		}
 	}

@@ -32,6 +32,7 @@ type Manifest struct {
 	mediaType string
 	parts     []ocispec.Descriptor
 	bundle    digest.Digest
+	directory bool
 }
 
 // ParseManifest parses a manifest or an index. mediaType applies if the content names none.
@@ -65,6 +66,7 @@ func ParseManifest(mediaType string, content []byte) (Manifest, error) {
 	if doc.ArtifactType == uploads.BundleType && len(doc.Layers) == 1 {
 		m.bundle = doc.Layers[0].Digest
 	}
+	m.directory = doc.ArtifactType == uploads.DirectoryType
 	return m, nil
 }
 
@@ -82,7 +84,7 @@ func mayList(b, part Blob) bool {
 //
 // Errors: errs.Invalid, errs.NotFound.
 func (c *Catalog) Describe(owner string, m Manifest) (Blob, error) {
-	b := Blob{MediaType: m.mediaType, Bundle: m.bundle}
+	b := Blob{MediaType: m.mediaType, Bundle: m.bundle, Directory: m.directory}
 	for _, part := range m.parts {
 		stored, ok := c.Blob(owner, part.Digest)
 		switch {

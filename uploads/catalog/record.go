@@ -31,9 +31,10 @@ type Blob struct {
 
 	// Only a manifest or an index has these.
 	MediaType string          `json:"media_type,omitempty"`
-	Name      string          `json:"name,omitempty"`   // under which it was first pushed
-	Refs      []digest.Digest `json:"refs,omitempty"`   // the blobs or manifests that it lists
-	Bundle    digest.Digest   `json:"bundle,omitempty"` // the bundle that it gives a name to
+	Name      string          `json:"name,omitempty"`      // under which it was first pushed
+	Refs      []digest.Digest `json:"refs,omitempty"`      // the blobs or manifests that it lists
+	Bundle    digest.Digest   `json:"bundle,omitempty"`    // the bundle that it gives a name to
+	Directory bool            `json:"directory,omitempty"` // it has uploads.DirectoryType
 }
 
 // Tag is a name for a manifest.

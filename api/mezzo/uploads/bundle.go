@@ -65,8 +65,8 @@ func (b Bundle) Seed(containerPath string) *v1.Volume { return b.volume(containe
 // SandboxPath is the container path of the volume that Directory returns.
 const SandboxPath = "."
 
-// Directory returns the volume that makes the task's sandbox a writable copy of b, which must have no Path. See
-// docs/design/jobs.md#a-copy-of-the-users-directory.
+// Directory returns the volume that makes the task's sandbox a writable copy of b, which must have no Path. Its Digest may also
+// be that of a manifest of DirectoryType. See docs/design/jobs.md#a-copy-of-the-users-directory.
 func (b Bundle) Directory() *v1.Volume { return b.Seed(SandboxPath) }
 
 // IsDirectory reports whether v is a result of Bundle.Directory.

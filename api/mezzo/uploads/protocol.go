@@ -27,10 +27,19 @@ const (
 	BundleRepository = "bundles"
 	// BundleType is the artifact type of a manifest that gives a bundle a name. The bundle is its only layer.
 	BundleType = "application/vnd.mezzo.bundle.v1"
+	// DirectoryType is the artifact type of a manifest whose layers are bundles, which together have the files of a directory. If
+	// several have a path, the first one counts. The manifest's digest can stand for a bundle in Bundle.Directory.
+	DirectoryType = "application/vnd.mezzo.directory.v1"
+	// LayersHeader, in the answer to UserPath, is the number of layers that such a manifest may have. Without the header, some
+	// machines of the cluster may not know DirectoryType.
+	LayersHeader = "Mezzo-Layers"
 )
 
 // OwnerValue returns the value of OwnerHeader for a principal. It is never empty, although a principal can be.
 func OwnerValue(principal string) string { return "=" + url.QueryEscape(principal) }
+
+// MaxLayers limits the layers of a manifest of DirectoryType.
+const MaxLayers = 64
 
 // MaxManifestBytes limits a manifest or an index.
 const MaxManifestBytes = 1 << 20
