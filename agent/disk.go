@@ -61,6 +61,9 @@ func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
 		Log: log, WorkDir: l.cfg.WorkDir, Interval: l.cfg.ContainerDiskWatchInterval, Enforce: l.cfg.EnforceContainerDiskQuota,
 		Share: l.cfg.Guard.Login.Write, Projects: d.Projects, FindLayer: d.Containers.LayerDir,
 		Headroom: l.cfg.GCDiskHeadroom, Images: d.ImageUse, Bundles: d.BundleUse, Stored: w.blobs.Use, CPUTime: d.Containers.CPUTime,
+		SandboxDevice: func(id ids.ContainerID) (uint64, bool) {
+			return containerizer.SandboxDevice(workdir.ContainerizerDir(w.workDir), id)
+		},
 		Exceeded: func(id ids.ContainerID, use disk.Use) {
 			w.queue(core.Evict{Container: id, End: diskLimitEnd(use)})
 		},

@@ -25,8 +25,8 @@ type bundleStore struct {
 }
 
 // mount fetches the bundles of s, and returns a copy of s whose mounts have them as their sources.
-// They stay until the container is removed. dirs are their directories.
-func (b bundleStore) mount(ctx context.Context, s *Spec) (_ *Spec, dirs []string, err error) {
+// They stay until the container is removed. dirs are their directories. acct is the container's user.
+func (b bundleStore) mount(ctx context.Context, s *Spec, acct account) (_ *Spec, dirs []string, err error) {
 	resolved := *s
 	resolved.Mounts = slices.Clone(s.Mounts)
 	for i, m := range s.Mounts {
@@ -41,7 +41,7 @@ func (b bundleStore) mount(ctx context.Context, s *Spec) (_ *Spec, dirs []string
 		dirs = append(dirs, dir)
 	}
 	if s.Directory != "" {
-		if _, err := b.Pin(ctx, string(s.ID), s.Principal, s.Directory); err != nil {
+		if _, err := b.PinDirectory(ctx, string(s.ID), s.Principal, s.Directory, acct.UID, acct.GID); err != nil {
 			return nil, nil, fmt.Errorf("the uploaded directory: %w", err)
 		}
 	}

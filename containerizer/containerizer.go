@@ -160,7 +160,7 @@ type Containerizer struct {
 	scanCache *scanCache         // what is known about the files of images
 	uploads   *images.Masters    // Deps.Uploads
 	bundles   bundleStore        // the unpacked bundles that containers mount
-	inputs    input.Records      // their copies of Spec.Directory
+	inputs    *input.Store       // the overlays for Spec.Directory
 	caches    *cache.Store       // for Spec.CacheKey
 	seeding   *lanes.Lanes       // lets one launch at a time fill a volume, by its path
 	log       *slog.Logger
@@ -225,7 +225,7 @@ func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 	c.protected = &protected.Finder{Paths: cfg.ProtectedPaths, UIDs: cfg.ProtectedUIDs, Memory: filepath.Join(cfg.StateDir, "masters.json")}
 	c.networks.store = tasknet.New(cfg.networksDir(), d.Networks, c.log)
 	c.bundles = bundleStore{bundles.New(filepath.Join(cfg.StateDir, bundlesDir), d.Uploads, d.AdmitBundle), c.seeding}
-	c.inputs = input.Records{Dir: filepath.Join(cfg.StateDir, inputsDir), Boot: bootID()}
+	c.inputs = &input.Store{Dir: filepath.Join(cfg.StateDir, inputsDir)}
 	c.caches = cache.Open(filepath.Join(cfg.StateDir, cachesDir), bootID())
 	if c.writable == nil {
 		c.writable = func(string, string) error { return nil }

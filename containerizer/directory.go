@@ -13,7 +13,7 @@ import (
 	"mezzo/containerizer/cache"
 )
 
-// This file gives a container its Spec.Directory and its cache.
+// This file gives a container its cache.
 
 // CachePath is where a container sees its cache.
 const CachePath = "/mnt/mesos/cache"
@@ -23,21 +23,6 @@ var bootID = sync.OnceValue(func() string {
 	text, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(text))
 })
-
-// copyDirectory copies s.Directory into the sandbox. bundleStore.mount has fetched it.
-func (c *Containerizer) copyDirectory(ctx context.Context, s *Spec, acct account) error {
-	if s.Directory == "" {
-		return nil
-	}
-	from, err := c.bundles.Pin(ctx, string(s.ID), s.Principal, s.Directory)
-	if err == nil {
-		err = c.inputs.Copy(ctx, string(s.ID), from, s.Sandbox, acct.UID, acct.GID)
-	}
-	if err != nil {
-		return fmt.Errorf("copy the uploaded directory into the sandbox: %w", err)
-	}
-	return nil
-}
 
 // withCache returns a copy of s that mounts its cache, and whose variables lead package managers there. It returns s if that has no cache.
 func (c *Containerizer) withCache(ctx context.Context, s *Spec, base *launchBase) (*Spec, error) {
@@ -68,13 +53,6 @@ func (c *Containerizer) withCache(ctx context.Context, s *Spec, base *launchBase
 	with.BaseEnv = append(env, s.BaseEnv...)
 	with.Mounts = append([]Mount{{Source: cache.FilesOf(dir), Target: CachePath, isCache: true}}, s.Mounts...)
 	return &with, nil
-}
-
-// cleanDirectory removes the untouched copies of Spec.Directory after the end of a container. A failure only costs disk space.
-func (c *Containerizer) cleanDirectory(id ids.ContainerID) {
-	if err := c.inputs.Clean(string(id)); err != nil {
-		c.log.Warn("a sandbox keeps its copy of the uploaded directory", "container_id", id, "err", err)
-	}
 }
 
 // releaseCache ends a container's use of its cache. Other containers can make that fail, which must not keep this one from being removed.

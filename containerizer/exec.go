@@ -119,6 +119,9 @@ func (c *Containerizer) exec(ctx context.Context, id ids.ContainerID, s *ExecSpe
 	if err := awaitThaw(ctx, rec); err != nil {
 		return nil, err
 	}
+	if err := c.inputs.Refresh(string(id), rec.pid); err != nil {
+		c.log.Warn("a process may see output files that have been rotated", "container_id", id, "err", err)
+	}
 	if s.Detached {
 		if err := c.tryDetached(ctx, rec, s); err != nil {
 			return nil, err

@@ -41,10 +41,7 @@ func (c *Containerizer) populateEarly(ctx context.Context, s *Spec, fetchedAs *a
 // fetched to "data/seed.sql" is not in the volume yet. Mounts of other kinds, such as a secret over a
 // fetched default, hide the files on purpose.
 func moveFetched(ctx context.Context, s *Spec, opened sources, acct account) error {
-	seenAt := s.Sandbox
-	if s.Image != "" {
-		seenAt = SandboxPath
-	}
+	seenAt := s.sandboxTarget()
 	innerFirst := slices.Clone(opened)
 	slices.SortStableFunc(innerFirst, func(a, b source) int { return len(b.Target) - len(a.Target) })
 	for _, volume := range innerFirst {

@@ -208,7 +208,7 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 		return Launched{}, err
 	}
 	asked := time.Now()
-	if s, base.bundles, err = c.bundles.mount(ctx, s); err != nil {
+	if s, base.bundles, err = c.bundles.mount(ctx, s, base.acct); err != nil {
 		return Launched{}, err
 	}
 	base.downloading += time.Since(asked)
@@ -315,7 +315,9 @@ func (c *Containerizer) openMounts(s, staged *Spec, base *launchBase) (m openMou
 	if m.resolved, m.opened, err = openSources(staged, c.hidden, base.accounts.UnixUser); err != nil {
 		return openMounts{}, err
 	}
-	m.users, m.opened, err = c.mapUsers(s, base, m.opened)
+	if m.users, m.opened, err = c.mapUsers(s, base, m.opened); err == nil {
+		m.opened, err = withSandbox(s, m.opened)
+	}
 	return m, err
 }
 
@@ -407,7 +409,7 @@ func (c *Containerizer) buildSpec(
 	return spec, nil
 }
 
-// fillSandboxAndVolumes gives the sandbox to the container's user, fills empty volumes, fetches the URIs and copies
+// fillSandboxAndVolumes gives the sandbox to the container's user, fills empty volumes, fetches the URIs and adds
 // Spec.Directory.
 func (c *Containerizer) fillSandboxAndVolumes(ctx context.Context, s *Spec, base *launchBase, opened sources) error {
 	if err := chownSandbox(s, opened, base.acct); err != nil {
@@ -424,7 +426,7 @@ func (c *Containerizer) fillSandboxAndVolumes(ctx context.Context, s *Spec, base
 	if err := moveFetched(ctx, s, opened, base.acct); err != nil {
 		return err
 	}
-	return c.copyDirectory(ctx, s, base.acct) // last, or moveFetched would replace the data of volumes with its files
+	return c.addDirectory(ctx, s, base.acct, opened) // last: the steps above write to the sandbox on the host
 }
 
 // isolate lets the isolators add limits and privileges to spec, and returns the container's labels.

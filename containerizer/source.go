@@ -36,6 +36,7 @@ type source struct {
 	mayCreateTarget bool
 	isSandbox       bool // this is the sandbox itself, and not one of the Spec's mounts
 	unmapped        bool // the container has a user mapping, but the source is mounted without it
+	isTree          bool // File is a detached mount already, with all its attributes (see addDirectory)
 }
 
 // procPath returns a path that leads to the opened file, wherever that has been moved.
@@ -43,7 +44,7 @@ func (s source) procPath() string { return fmt.Sprintf("/proc/self/fd/%d", s.Fd(
 
 // sources are the opened sources of a Spec's mounts, in the same order. The runtime normally mounts
 // the sandbox by its path. The sandbox is appended as an extra source only if it is nested with
-// other mounts (see nest), or needs a user mapping (see mapUsers). Spec.Siblings is an extra source too.
+// other mounts (see nest), needs a user mapping (see mapUsers), or is an overlay (see addDirectory). Spec.Siblings is an extra source too.
 type sources []source
 
 // sandboxIndex returns the index of the sandbox, or -1 if the runtime mounts it by its path.
@@ -254,6 +255,9 @@ func chownSource(f source, acct account) error {
 
 // clone returns a detached, recursive bind mount of the source (see open_tree(2)).
 func (s source) clone() (*os.File, error) {
+	if s.isTree {
+		return os.OpenFile(s.procPath(), unix.O_PATH, 0)
+	}
 	const flags = unix.OPEN_TREE_CLONE | unix.OPEN_TREE_CLOEXEC | unix.AT_EMPTY_PATH | unix.AT_RECURSIVE
 	fd, err := unix.OpenTree(int(s.Fd()), "", flags)
 	if err != nil {

@@ -74,8 +74,8 @@ type Spec struct {
 	// user the owner of the sandbox, and of any mount source inside the sandbox.
 	Sandbox string
 	Mounts  []Mount // volumes and secrets to mount in the container
-	// Directory is the digest of a bundle that Principal has uploaded, or empty. Launch copies its files into the sandbox. When the
-	// container has ended, the copies that it has not touched are removed.
+	// Directory is the digest of a bundle that Principal has uploaded, or empty. The container finds its files in the sandbox.
+	// On the host, the sandbox has only those that the container has changed or moved.
 	Directory digest.Digest `json:",omitempty"`
 	// CacheKey, unless it is empty, mounts a cache at CachePath. Containers with the same Principal, CacheKey, image and user share
 	// that cache, so each of them can put code into the others. AdmitCache may be nil. It gets the cache's directory before anything is
@@ -209,6 +209,7 @@ type Termination struct {
 	Limitation *isolator.Limitation // the limit that ended it; nil if none did
 	Hint       string               // names a setting that may have made the command fail; usually empty
 	Usage      isolator.Usage       // measured after the exit; zero if that failed
+	LacksFiles bool                 // the sandbox may lack files of Spec.Directory that the container has moved
 }
 
 // await runs a step of the launch through s.WhileWaiting.

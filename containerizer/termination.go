@@ -63,8 +63,8 @@ func (c *Containerizer) termination(ctx context.Context, id ids.ContainerID, x e
 	if err := c.drain(ctx, id); err != nil && !x.unknown {
 		log.Warn("output may be incomplete", "err", err)
 	}
-	if !x.unknown { // Otherwise the container may still run. Nobody who learns of the exit must see files disappear.
-		c.cleanDirectory(id)
+	if !x.unknown { // Otherwise the container may still run. Nobody who learns of the exit must see files change.
+		end.LacksFiles = !c.settleDirectory(id)
 	}
 	if end.Code != 0 {
 		if rec, err := c.engine.find(ctx, id); err == nil {
@@ -171,7 +171,7 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *l
 	if err := c.engine.remove(ctx, id); err != nil {
 		return errors.Join(killErr, err)
 	}
-	c.cleanDirectory(id)
+	c.removeDirectory(id)
 	c.releaseCache(id)
 	return errors.Join(killErr, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretsDir(id).release(),
 		c.cfg.sharesDir(id).release(), c.etc.Remove(string(id)), tenantfs.RemoveAll(c.cfg.imageVolumesDir(id)), c.bundles.Release(string(id)),

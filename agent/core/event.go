@@ -101,6 +101,8 @@ type (
 		Used      *labels.Totals  // nil if it was not measured
 		At        time.Time       // when the process ended, which may be before a restart of the agent; zero if that is unknown
 		ShimDied  bool            // the container has ended with its shim; Exit.Unknown is then set too
+
+		LacksFiles bool // as in containerizer.Termination
 	}
 
 	// Destroyed reports that a container was removed. If Err is set, the removal failed.

@@ -32,7 +32,7 @@ func (h *resultsHook) add(id ids.ContainerID, o core.Owner) {
 
 func (h *resultsHook) exited(_ context.Context, e *core.Exited) {
 	sandbox, ok := h.sandboxes.Load(e.Container)
-	if !ok || e.Exit.Unknown || e.Exit.Code != 0 {
+	if !ok || e.Exit.Unknown || e.Exit.Code != 0 || e.LacksFiles {
 		return
 	}
 	if err := h.seal(sandbox.(string)); err != nil {

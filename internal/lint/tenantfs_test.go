@@ -51,7 +51,7 @@ var ownFiles = []struct {
 	{"walk", []string{"isolator/cgroups2", "isolator/freezer", "ui/serve"}, "cgroups, and the embedded page"},
 	{"mount", []string{"cmd/mezzo/cleanup.go"}, "it changes only the propagation of mounts, after all tasks have ended"},
 	{"mount", []string{"containerizer/source.go", "containerizer/staging.go", "containerizer/userns_rootfs.go", "agent/fetch/jail",
-		"containerizer/shim/container.go"},
+		"containerizer/shim/container.go", "containerizer/input/mount.go"},
 		"they build the view of a container or a worker, in a directory or a namespace that only root can enter"},
 	{"mount", []string{"containerizer/shim/serve.go"}, "a read-only view of /dev/null"},
 	{"mount", []string{"containerizer/sharemount"}, "it opens a share without following symlinks, and mounts that descriptor"},

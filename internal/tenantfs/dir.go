@@ -305,9 +305,8 @@ func (d *Dir) SetMetadata(name string, m Metadata) (unix.Stat_t, error) {
 	}
 	if st.Mtim.Nano() != m.Modified {
 		changed = true
-		times := []unix.Timespec{{Nsec: unix.UTIME_OMIT}, unix.NsecToTimespec(m.Modified)}
-		if err := unix.UtimesNanoAt(d.fd, name, times, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-			return st, os.NewSyscallError("utimes", err)
+		if err := d.SetModified(name, m.Modified); err != nil {
+			return st, err
 		}
 	}
 	if changed {

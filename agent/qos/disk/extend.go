@@ -58,7 +58,7 @@ func (m *Manager) updateExtension(ctx context.Context, e *entry) {
 	x.budget.Store(min(maxSpare(e.ReservedBytes)-e.last.forgiven, e.ReservedBytes-e.last.local.Bytes))
 	if isNew {
 		ctx, x.stop = context.WithCancel(ctx)
-		go x.run(ctx, m.device)
+		go func() { x.run(ctx, m.localDevices(x.target.Load())) }()
 	}
 }
 

@@ -51,6 +51,8 @@ type Config struct {
 
 	// FindLayer returns the directory with a container's changes to the files of its image, or "".
 	FindLayer func(context.Context, ids.ContainerID) (string, error)
+	// SandboxDevice returns the device of a container's sandbox, if the container sees that through an overlay. It may be nil.
+	SandboxDevice func(ids.ContainerID) (device uint64, ok bool)
 	// CPUTime returns the CPU time that a container has used. It must be quick, and may be nil.
 	CPUTime func(ids.ContainerID) (time.Duration, error)
 	// Stored returns the size of the snapshots that each principal has on this agent. It may be slow, or nil.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"mezzo/agent/qos/disk/openfiles"
@@ -78,9 +79,10 @@ func (m *Manager) measure(ctx context.Context, t Target, began time.Time) measur
 		roots.Add(fmt.Sprintf("/proc/%d/root", member.PID)) // an overlay has a device of its own
 	}
 	found.deleted = make(openfiles.Devices)
+	local := m.localDevices(&t)
 	for device, use := range deleted {
 		switch {
-		case m.device[device]:
+		case local[device]:
 			add(use, true, nil)
 			found.deleted[device] = true
 		case roots[device]:
@@ -93,6 +95,21 @@ func (m *Manager) measure(ctx context.Context, t Target, began time.Time) measur
 	add(found.layers, m.layerDir == "", nil)
 	found.ended = time.Now()
 	return found
+}
+
+// localDevices returns the device numbers under which a target's containers see the disk of the work_dir, apart from their layers.
+func (m *Manager) localDevices(t *Target) openfiles.Devices {
+	all := make(openfiles.Devices)
+	maps.Copy(all, m.device)
+	if m.cfg.SandboxDevice == nil {
+		return all
+	}
+	for _, member := range t.Members {
+		if device, ok := m.cfg.SandboxDevice(member.Container); ok {
+			all[device] = true
+		}
+	}
+	return all
 }
 
 // measureLayer returns the directory of a container's layer, and its size. dir is that directory if it is known, and otherwise "".

@@ -33,11 +33,12 @@ func ConfirmCredentials(ctx context.Context, d Deps, a *bundle.Archive, allowed 
 	return Confirm(ctx, d, output.OneLine(a.CredentialsProblem(a.Source)), "Upload them?", bundle.AllowFlag)
 }
 
-// PackDirectory packs the current directory for spec.Task.Directory. It asks about stores of credentials, unless allowed is set.
+// PackDirectory lists the files of the current directory for spec.Task.Directory. It asks about stores of credentials, unless allowed
+// is set.
 //
-// Errors: those of bundle.PackProject and of Confirm.
+// Errors: those of bundle.ScanProject and of Confirm.
 func (o *Operator) PackDirectory(ctx context.Context, d Deps, allowed bool) (*bundle.Archive, error) {
-	a, err := bundle.PackProject(".", bundle.ProjectOptions{Reserved: uploads.IsOutputName, IsKey: o.Client.KeyTest(ctx)})
+	a, err := bundle.ScanProject(".", bundle.ProjectOptions{Reserved: uploads.IsOutputName, IsKey: o.Client.KeyTest(ctx)})
 	if err != nil {
 		return nil, fmt.Errorf("--upload: %w", err)
 	}
@@ -45,10 +46,10 @@ func (o *Operator) PackDirectory(ctx context.Context, d Deps, allowed bool) (*bu
 	return a, ConfirmCredentials(ctx, d, a, allowed)
 }
 
-// SendDirectory uploads the result of PackDirectory, unless the masters have the same files already. It returns the digest for
+// SendDirectory uploads those parts of the result of PackDirectory that the masters lack. It returns the digest for
 // spec.Task.Directory. progress prints how much it uploads, and warn prints what a task will miss although no ignore file says so.
 //
-// Errors: those of push.Client.Bundle.
+// Errors: those of push.Client.Directory.
 func (o *Operator) SendDirectory(
 	ctx context.Context, a *bundle.Archive, progress, warn func(format string, args ...any),
 ) (digest string, err error) {
@@ -56,17 +57,19 @@ func (o *Operator) SendDirectory(
 	files, bytes := a.Content()
 	size := fmt.Sprintf("%s, %s", output.Counted(files, "file"), readable.Bytes(float64(bytes)))
 	meter := &uploadProgress{print: progress}
-	err = o.Client.Uploads(func(p push.Progress) {
+	d, err := o.Client.Uploads(func(p push.Progress) {
 		switch {
 		case !p.Done:
 			meter.report(p)
 		case p.SentBytes == 0:
 			progress("%s is unchanged since an earlier upload: %s", p.Name, size)
+		case p.PresentBytes > p.SentBytes:
+			progress("uploaded the changes in %s: %s; sent %s", p.Name, size, readable.Bytes(float64(p.SentBytes)))
 		default:
 			progress("uploaded %s: %s", p.Name, size)
 		}
-	}).Bundle(ctx, a)
-	return a.Bundle.Digest.String(), err
+	}).Directory(ctx, a)
+	return d.String(), err
 }
 
 // ReportLeftOut prints which files of an archive a task will not get.

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
+	"mezzo/internal/tenantfs"
 )
 
 // MaxRead is the largest number of bytes that one Read returns (mesos files/files.cpp: 16 pages).
@@ -161,6 +162,9 @@ func list(p Place, n int) ([]Info, error) {
 		}
 		if err != nil {
 			return nil, fmt.Errorf("list %q: %w", p.Virtual, err)
+		}
+		if sys, ok := st.Sys().(*syscall.Stat_t); ok && tenantfs.IsWhiteout(sys.Mode, sys.Rdev) {
+			continue // a running task has removed an uploaded file
 		}
 		infos = append(infos, owners.info(path.Join(p.Virtual, e.Name()), st))
 	}

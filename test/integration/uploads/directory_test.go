@@ -36,19 +36,29 @@ func directories(ann, bob user) {
 	ann.Succeeds("mezzo run -v kept:/v upload://web:2 sh -c 'echo volume >/v/in' && "+
 		run+"-v kept:/mnt/mesos/sandbox/data upload://web:2 cat data/in", "volume\n")
 
+	// The files keep their times, and belong to the job's user. A small edit travels alone.
+	ann.Succeeds(`mkdir project/lib; cd project/lib; for i in 1 2 3 4; do head -c 200000 /dev/zero >$i; done; touch -d @1000000000 1`)
+	ann.Succeeds(run+`--user=1234:5678 upload://web:2 sh -c 'busybox stat -c "%Y %u:%g" lib/1; echo >>lib/2 && mv lib new && rm -r new'`,
+		"1000000000 1234:5678\n")
+	ann.Succeeds("echo edit >project/lib/3; "+run+"upload://web:2 cat lib/3", "uploaded the changes in this directory", "edit\n")
+
+	// A deleted file that the job keeps open counts towards its disk limit.
+	ann.Fails(run+`--disk=1 upload://web:2 sh -c 'exec 3>large; rm large; head -c 3000000 /dev/zero >&3; sleep 1000'`, "Disk limit exceeded")
+
 	// The job ends while its agent is down.
-	ann.Succeeds(run + "-d --wait=1h --name=writer --disk=1 upload://web:2 " +
-		`sh -c 'head -c 3000000 /dev/zero >$MEZZO_CACHE/large; echo same >same; mkdir out; until mv go out; do sleep 0.1; done'`)
+	ann.Succeeds(run + "-d --wait=1h --name=writer --disk=1 upload://web:2 sh -c 'head -c 3000000 /dev/zero >$MEZZO_CACHE/large; " +
+		`echo same >same; rm lib/1; mkdir out; until [ -e $MEZZO_CACHE/go ]; do sleep 0.1; done; mv data out'`)
 	sandbox := strings.TrimSpace(agent.Find(agent.WorkDir()+"/slaves", "-path '*/executors/writer-*/runs/*' -prune -type d"))
 	ann.c.Until("the job has written its output", func() bool { return agent.Find(sandbox, "-name out") != "" })
-	agent.Kill()
-	agent.Sh("touch " + sandbox + "/go")
-	ann.c.Until("the job has ended", func() bool { return agent.Processes("until mv g[o]") == "" })
-	agent.Start()
-	ann.Succeeds("mezzo queue wait writer")
-	if got := agent.Sh("cd " + sandbox + "; ls -A | grep -v std | xargs"); strings.TrimSpace(got) != "out same" {
-		ann.t.Errorf("the sandbox of the ended job has %q, want only what it has written", got)
+	if found := agent.Find(sandbox, "-name in"); found != "" {
+		ann.t.Errorf("the job has a copy of an uploaded file: %s", found)
 	}
+	agent.Kill()
+	agent.Sh("touch " + filepath.Dir(strings.TrimSpace(agent.Find(agent.WorkDir()+"/containers/caches", "-name large"))) + "/go")
+	ann.c.Until("the job has ended", func() bool { return agent.Processes("mv data ou[t]") == "" })
+	agent.Start()
+	ann.Succeeds("mezzo queue wait writer && mezzo cp writer:. written && cd written && find . | grep -v std | sort | xargs; cat out/data/in",
+		". ./lib ./out ./out/data ./out/data/in ./same\ninput\n")
 	ann.c.Until("the jobs' own directories have left the caches", func() bool {
 		return agent.Find(agent.WorkDir()+"/containers/caches", "-name 'task-*' -o -path '*/pins/*'") == ""
 	})
