@@ -86,12 +86,13 @@ type router struct {
 
 // updates tracks the one worker that saves the view and applies its changes.
 type updates struct {
-	busy             bool      // the worker runs
-	changed, unsaved bool      // the view has changes that the worker has not been given, to apply and to save
-	received         uint64    // the number of an Update among them, to acknowledge on the current stream; 0: none
-	nextSave         time.Time // the earliest time of the next save
-	encrypted        bool      // the saved view is that of an encrypted cluster
-	retry            time.Time // when to apply the whole view; zero unless the last change has failed
+	busy             bool          // the worker runs
+	changed, unsaved bool          // the view has changes that the worker has not been given, to apply and to save
+	received         uint64        // the number of an Update among them, to acknowledge on the current stream; 0: none
+	nextSave         time.Time     // the earliest time of the next save
+	encrypted        bool          // the saved view is that of an encrypted cluster
+	blocks           routes.Blocks // the agent's further blocks in the saved view
+	retry            time.Time     // when to apply the whole view; zero unless the last change has failed
 }
 
 // waiter is a launch that goes on when the report with this number is confirmed.
@@ -139,7 +140,7 @@ func (r *router) restore() {
 		return
 	}
 	r.view = restored
-	r.updates.encrypted = restored.Config().Encrypted
+	r.updates.encrypted, r.updates.blocks = restored.Config().Encrypted, restored.Blocks()
 	// The kernel still sends traffic to these. The first sync corrects them.
 	var endpoints []traffic.Endpoint
 	for _, l := range saved.GetLocals() {
@@ -233,7 +234,7 @@ func (r *router) resetTimer() {
 // startWorker saves the view and applies its changes, if there is a need and the previous worker has finished.
 func (r *router) startWorker(now time.Time) {
 	u := &r.updates
-	switched := u.encrypted != r.view.Config().Encrypted
+	switched := u.encrypted != r.view.Config().Encrypted || !slices.Equal(u.blocks, r.view.Blocks())
 	retry, save := !u.retry.IsZero() && !now.Before(u.retry), switched || u.unsaved && !now.Before(u.nextSave)
 	if u.busy || !u.changed && !retry && !save {
 		return
@@ -248,7 +249,7 @@ func (r *router) startWorker(now time.Time) {
 		start := time.Now()
 		saved = r.export()
 		u.unsaved = false
-		u.encrypted = change.Config.Encrypted
+		u.encrypted, u.blocks = change.Config.Encrypted, change.Blocks
 		u.nextSave = now.Add(max(shortestSavePause, savePauseFactor*time.Since(start)))
 	}
 	u.busy, u.changed = true, false
@@ -297,7 +298,7 @@ func (r *router) export() *routes.Saved {
 }
 
 // dropSaved removes the saved view, and waits for the disk. If a view from before the cluster began to encrypt outlived a
-// crash or a full disk, the next process would send clear text.
+// crash or a full disk, the next process would send clear text. With a view that lacks a block, it would cut off the tasks there.
 func (r *router) dropSaved() {
 	err := os.Remove(r.path)
 	if err == nil {

@@ -33,7 +33,7 @@ func (n *Network) restrict(k *kernel) {
 	}
 	byTenant := map[string][]netip.Addr{}
 	for _, a := range n.endpoints {
-		if n.place.Subnet.Contains(a.Address) && !a.Confined { // the others reach nothing outside
+		if n.owns(a.Address) && !a.Confined { // the others reach nothing outside
 			byTenant[a.Tenant] = append(byTenant[a.Tenant], a.Address)
 		}
 	}

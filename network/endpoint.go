@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"time"
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/network/request"
@@ -68,16 +69,22 @@ func (a *Attachment) client() zone.Client {
 }
 
 // Connect gives an endpoint the device eth0 with an address, and forwards its ports. It starts the network if needed,
-// and waits up to view.SubnetPatience for the agent's subnet. After an error, the endpoint is not connected.
+// and waits up to view.SubnetPatience for the agent's subnet. If no address is left, it waits two periods for a further block, which
+// the master has sent with the launch. After an error, the endpoint is not connected.
 //
-// Errors: errs.Exhausted if the subnet has no address for the account; errs.Conflict if a port is in use, the machine uses the
+// Errors: errs.Exhausted if the agent has no address for the account; errs.Conflict if a port is in use, the machine uses the
 // cluster's range, or another agent has the machine's network; errs.Unsupported if the kernel lacks a feature;
 // errs.Unavailable if the agent has no subnet; errs.Exists if the ID is connected.
 func (n *Network) Connect(ctx context.Context, e Endpoint) (Attachment, error) {
 	if err := n.awaitSubnet(ctx); err != nil {
 		return Attachment{}, err
 	}
+	grown := n.nextGrowth()
 	a, err := n.connect(e)
+	for a == nil && errors.Is(err, errs.Exhausted) && n.awaitGrowth(ctx, grown) {
+		grown = n.nextGrowth()
+		a, err = n.connect(e)
+	}
 	if err != nil && a != nil {
 		err = errors.Join(err, n.Disconnect(e.ID))
 	}
@@ -85,6 +92,24 @@ func (n *Network) Connect(ctx context.Context, e Endpoint) (Attachment, error) {
 		return Attachment{}, err
 	}
 	return *a, nil
+}
+
+// nextGrowth returns a channel that is closed when the agent's blocks change.
+func (n *Network) nextGrowth() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.grown
+}
+
+// awaitGrowth reports whether a result of nextGrowth is closed in time.
+func (n *Network) awaitGrowth(ctx context.Context, grown <-chan struct{}) bool {
+	select {
+	case <-grown:
+		return true
+	case <-ctx.Done():
+	case <-time.After(2 * n.cfg.Period):
+	}
+	return false
 }
 
 // connect also returns the attachment with an error, if that needs to be disconnected.
@@ -143,7 +168,7 @@ func (n *Network) reserveForUDP(id string) (*os.File, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	a := n.endpoints[id]
-	if a == nil || n.kernel == nil || !n.place.Subnet.Contains(a.Address) {
+	if a == nil || n.kernel == nil || !n.owns(a.Address) {
 		return nil, fmt.Errorf("endpoint %s is not in the cluster network: %w", id, errs.Unavailable)
 	}
 	all, owner := n.kernel.addresses, wiring.TagOfTenant(a.Tenant)
@@ -172,7 +197,7 @@ func (n *Network) Disconnect(id string) error {
 	}
 	delete(n.endpoints, id)
 	delete(n.leaving, id)
-	if n.plan != nil && n.place.Subnet.Contains(a.Address) {
+	if n.plan != nil && n.owns(a.Address) {
 		n.plan.SetLocal(a.Address, nil)
 	}
 	if n.kernel != nil {
@@ -236,7 +261,7 @@ func (n *Network) Recover(live []Attachment) error {
 func (n *Network) detachStrays() error {
 	known := map[netip.Addr]bool{}
 	for _, a := range n.endpoints {
-		known[a.Address] = n.plan == nil || n.place.Subnet.Contains(a.Address)
+		known[a.Address] = n.plan == nil || n.owns(a.Address)
 	}
 	attached, err := datapath.Attached()
 	for _, address := range attached {

@@ -90,7 +90,7 @@ func (n *Network) start() (err error) {
 		key = n.key.get(false)
 	}
 	k.host, err = datapath.Open(datapath.Config{
-		Layout: layout(n.place), Owner: n.cfg.Dir, RunDir: n.cfg.RunDir, Machine: n.place.Host, TunnelPort: uint16(n.cfg.TunnelPort),
+		Layout: n.layout(), Owner: n.cfg.Dir, RunDir: n.cfg.RunDir, Machine: n.place.Host, TunnelPort: uint16(n.cfg.TunnelPort),
 		NoOffload: n.cfg.NoOffload, DNSPorts: dnsPorts, TaskCgroup: n.cfg.TaskCgroup, Unowned: n.cfg.UnownedTable,
 		Changed: n.upkeep.changed, MaxFlows: n.cfg.MaxFlows, MTU: n.cfg.MTU, Key: key, Listen: n.cfg.Listen,
 	})
@@ -102,14 +102,14 @@ func (n *Network) start() (err error) {
 		return overlap
 	}
 	n.problems.set("range", overlap)
-	if k.addresses, err = openAddresses(n.cfg.Dir, n.place.Subnet, n.endpoints); err != nil {
+	if k.addresses, err = openAddresses(n.cfg.Dir, n.layout(), n.endpoints); err != nil {
 		return err
 	}
 	if err := n.detachStrays(); err != nil {
 		return err
 	}
 	for id, a := range n.endpoints {
-		if n.place.Subnet.Contains(a.Address) && !n.leaving[id] {
+		if n.owns(a.Address) && !n.leaving[id] {
 			k.host.Adopt(a.Namespace, a.Address)
 		}
 	}

@@ -68,7 +68,7 @@ func (a *Agent) New(cfg Config, _ *int) (err error) {
 }
 
 func (a *Agent) Apply(c view.Change, _ *int) error {
-	c.Snapshot = &view.Snapshot{Config: c.Config}
+	c.Snapshot = &view.Snapshot{Config: c.Config, Blocks: c.Blocks}
 	return a.n.Apply(c)
 }
 
@@ -136,6 +136,7 @@ type host struct {
 	lab     *lab
 	cfg     Config
 	place   view.Config
+	blocks  routes.Blocks
 	key     routes.Key
 	records map[string]Attachment
 	program string // empty for this test program
@@ -239,7 +240,7 @@ func (h *host) launch() {
 
 func (h *host) wholeView() view.Change {
 	l := h.lab
-	all := view.Change{All: true, Config: h.place, Used: l.used, Members: slices.Collect(maps.Values(l.members)),
+	all := view.Change{All: true, Config: h.place, Blocks: h.blocks, Used: l.used, Members: slices.Collect(maps.Values(l.members)),
 		Frontends: slices.Collect(maps.Values(l.services)), Ports: slices.Collect(maps.Values(l.ports))}
 	for _, peer := range l.hosts {
 		all.Peers = append(all.Peers, peer.peer())
@@ -248,7 +249,7 @@ func (h *host) wholeView() view.Change {
 }
 
 func (h *host) peer() view.Peer {
-	return view.Peer{Subnet: h.place.Subnet, Host: h.address, Key: h.key}
+	return view.Peer{Subnet: h.place.Subnet, Host: h.address, Key: h.key, Blocks: h.blocks}
 }
 
 func (h *host) kill() {
@@ -285,7 +286,7 @@ func (l *lab) tell(c view.Change) {
 	l.Helper()
 	for _, h := range l.hosts {
 		if h.client != nil {
-			c.Config = h.place
+			c.Config, c.Blocks = h.place, h.blocks
 			h.must("Apply", c)
 		}
 	}

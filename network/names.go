@@ -75,7 +75,7 @@ func (s *names) client(address netip.Addr) (c zone.Client, ok bool) {
 	if a := s.clients[address]; a != nil {
 		return a.client(), true
 	}
-	if s.recovered || !s.snapshot.Config.Subnet.Contains(address) {
+	if s.recovered || !s.snapshot.Owns(address) {
 		return c, false
 	}
 	m, ok := s.snapshot.Member(address)

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/wire/routes"
 	"mezzo/network/datapath"
 	"mezzo/network/dns/standby"
 	"mezzo/network/proxy"
@@ -92,6 +93,8 @@ type Network struct {
 
 	mu        sync.Mutex             // guards the rest, and orders the changes of the kernel
 	place     view.Config            // the latest that had a subnet
+	blocks    routes.Blocks          // the further blocks that came with place, and since
+	grown     chan struct{}          // is closed and replaced when blocks changes
 	placed    chan struct{}          // is closed while plan is not nil
 	plan      *wiring.Plan           // nil while the agent has no subnet
 	endpoints map[string]*Attachment // by ID
@@ -132,7 +135,7 @@ func New(cfg Config, d Deps) (*Network, error) {
 			firewall: make(chan struct{}, 1),
 		},
 		key:    keyFile{log: d.Log, path: filepath.Join(dir, "wireguard.key")},
-		placed: make(chan struct{}), endpoints: map[string]*Attachment{}, leaving: map[string]bool{},
+		placed: make(chan struct{}), grown: make(chan struct{}), endpoints: map[string]*Attachment{}, leaving: map[string]bool{},
 	}
 	n.names = &names{
 		log: d.Log, problems: n.problems, period: cfg.Period, files: standby.Files(filepath.Join(dir, "names")),
@@ -171,7 +174,7 @@ func (n *Network) Apply(c view.Change) error {
 
 func (n *Network) apply(c view.Change, sitesChanged bool) (err error) {
 	if c.All {
-		err = n.replan(c.Config)
+		err = n.replan(c.Config, c.Blocks)
 		n.fence(true)
 	}
 	if n.plan == nil {
@@ -180,11 +183,14 @@ func (n *Network) apply(c view.Change, sitesChanged bool) (err error) {
 	if c.Used != nil {
 		n.plan.SetUsed(c.Used)
 	}
+	if c.Grown {
+		n.grow(c.Blocks)
+	}
 	for _, subnet := range c.RemovedPeers {
 		n.plan.SetPeer(subnet, wiring.Peer{})
 	}
 	for _, p := range c.Peers {
-		n.plan.SetPeer(p.Subnet, wiring.Peer{Machine: p.Host, Key: p.Key})
+		n.plan.SetPeer(p.Subnet, wiring.Peer{Machine: p.Host, Key: p.Key, Blocks: p.Blocks})
 	}
 	for _, a := range c.RemovedMembers {
 		n.plan.SetRemote(a, nil)
@@ -229,16 +235,17 @@ func (n *Network) apply(c view.Change, sitesChanged bool) (err error) {
 }
 
 // replan begins a new plan with the local endpoints. If the agent's place has changed, it stops the network first.
-func (n *Network) replan(place view.Config) (err error) {
-	if n.kernel != nil && place != n.place {
+func (n *Network) replan(place view.Config, blocks routes.Blocks) (err error) {
+	if n.kernel != nil && (place != n.place || !slices.Equal(blocks, n.blocks)) {
 		err = n.stop()
 	}
 	had := n.plan != nil
 	n.plan = nil
 	if place.Subnet.IsValid() {
 		n.place = place
+		n.setBlocks(blocks)
 		n.addresses.Store(place.Range)
-		n.plan = wiring.New(layout(place))
+		n.plan = wiring.New(n.layout())
 		n.plan.SetOutages(n.reach.Outages())
 		n.planEndpoints()
 	}
@@ -254,14 +261,43 @@ func (n *Network) replan(place view.Config) (err error) {
 	return err
 }
 
-func layout(c view.Config) wiring.Layout {
-	return wiring.Layout{Range: c.Range, Services: c.Services, Gateway: c.Gateway, Subnet: c.Subnet}
+// layout returns the agent's place, without the used blocks. The caller holds n.mu.
+func (n *Network) layout() wiring.Layout {
+	c := n.place
+	return wiring.Layout{Range: c.Range, Services: c.Services, Gateway: c.Gateway, Subnet: c.Subnet, Blocks: n.blocks}
 }
 
-// planEndpoints adds the endpoints to the plan. It cuts off those of a subnet that the agent no longer has.
+// owns reports whether an address is in the agent's subnet or in one of its further blocks. The caller holds n.mu.
+func (n *Network) owns(a netip.Addr) bool { return n.layout().Owns(a) }
+
+// grow adds those of the agent's further blocks that are new. It disturbs no task.
+func (n *Network) grow(blocks routes.Blocks) {
+	for _, block := range blocks {
+		if n.owns(block.Addr()) {
+			continue
+		}
+		n.log.Info("the agent has got a further block of addresses", "block", block)
+		n.plan.AddBlock(block)
+		if n.kernel != nil {
+			n.kernel.addresses.add(block, n.endpoints)
+		}
+	}
+	n.setBlocks(blocks)
+}
+
+// setBlocks wakes the calls of Connect that wait for an address, if the blocks have changed.
+func (n *Network) setBlocks(blocks routes.Blocks) {
+	if !slices.Equal(blocks, n.blocks) {
+		n.blocks = blocks
+		close(n.grown)
+		n.grown = make(chan struct{})
+	}
+}
+
+// planEndpoints adds the endpoints to the plan. It cuts off those of a subnet or a block that the agent no longer has.
 func (n *Network) planEndpoints() {
 	for _, a := range n.endpoints {
-		if n.place.Subnet.Contains(a.Address) {
+		if n.owns(a.Address) {
 			n.plan.SetLocal(a.Address, a.member())
 		} else {
 			n.ports.remove(n.plan, a)

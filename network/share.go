@@ -11,22 +11,18 @@ import (
 	"mezzo/network/wiring"
 )
 
-// checkAddresses returns an error unless the account of a tenant may have another address of the subnet. The caller holds n.mu.
+// checkAddresses returns an error unless the account of a tenant may have another address. The masters keep the agent's last
+// quarter spare, so this refuses a task only if they have no further block to give. The caller holds n.mu.
 //
 // Errors: errs.Exhausted.
 func (n *Network) checkAddresses(tenant string) error {
 	limit := ledger.Limit{
-		What: "addresses of this agent's subnet", Each: ledger.Unlimited, Total: int64(n.kernel.addresses.pool.Size()), OpenToAnonymous: true,
+		What: "addresses of this agent's subnets", Each: ledger.Unlimited, Total: int64(n.kernel.addresses.pool.Size()), OpenToAnonymous: true,
 		Fix: "run the task on another agent, or in a group, which shares one address",
 	}
-	account, held := wiring.Account(tenant), int64(0)
-	for _, a := range n.endpoints {
-		if wiring.Account(a.Tenant) == account {
-			held++
-		}
-	}
+	account := wiring.Account(tenant)
 	if all := int64(len(n.endpoints)); all < limit.Total { // a full pool has an error of its own
-		return limit.Check(account, held, all, 1)
+		return limit.Check(account, int64(n.plan.TasksOf(account)), all, 1)
 	}
 	return nil
 }

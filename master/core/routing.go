@@ -21,6 +21,7 @@ func (c *Core) restoreRoutes(stored *registry.State) *routing.Table {
 		Range: c.cfg.NetworkRange, Avoid: c.cfg.MasterNetworks, MasterPort: uint16(c.cfg.Master.GetPort()), Restored: stored.Restored,
 		Accounts:   c.Accounts(),
 		Encryption: c.cfg.NetworkEncryption,
+		IsCurrent:  c.saved.IsCurrent,
 		State: func(id ids.AgentID) roster.State {
 			a := c.roster.Get(id)
 			if a.State == roster.Unreachable && c.roster.IsRevoked(a.Machine) { // it must not stay in the tenants' networks

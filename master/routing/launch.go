@@ -120,6 +120,9 @@ func (t *Table) Launch(now time.Time, c Claim) {
 		t.addEndpoint(now, c.node, r)
 		t.save(registry.Endpoint(r.GetId(), r))
 	}
+	if !c.running { // an agent that returns after a restore must not take the subnet of one that has not returned yet
+		t.grow(c.node)
+	}
 	if !wasEverywhere && t.ports.isAnyEverywhere() {
 		t.leaseAll(now)
 	}

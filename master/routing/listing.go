@@ -70,8 +70,11 @@ func (c Contents) List(v Viewer) routes.Listing {
 		Subnets:    []routes.ListedSubnet{}, Addresses: []routes.ListedAddress{},
 	}
 	for _, lease := range c.leases {
-		l.Subnets = append(l.Subnets, c.listSubnet(lease))
+		for _, subnet := range subnetsOf(lease) {
+			l.Subnets = append(l.Subnets, c.listSubnet(lease, subnet.Net()))
+		}
 	}
+	slices.SortFunc(l.Subnets, func(a, b routes.ListedSubnet) int { return a.Subnet.Compare(b.Subnet) })
 	var visible []*routes.Endpoint
 	for _, e := range c.endpoints {
 		if v.Task(e) {
@@ -99,9 +102,9 @@ func listTenant(tenant []byte) routes.ListedTenant {
 	return routes.ListedTenant{Team: teams.Of(principal), Principal: principal, Role: role}
 }
 
-func (c Contents) listSubnet(l *routes.Lease) routes.ListedSubnet {
+func (c Contents) listSubnet(l *routes.Lease, subnet netip.Prefix) routes.ListedSubnet {
 	s := routes.ListedSubnet{
-		Subnet: l.GetPeer().GetSubnet().Net(), AgentID: l.GetAgentId(), Hostname: c.hostnames[l.GetAgentId()],
+		Subnet: subnet, AgentID: l.GetAgentId(), Hostname: c.hostnames[l.GetAgentId()],
 		Host: l.GetPeer().HostAddr(), State: "active",
 	}
 	switch {

@@ -103,7 +103,9 @@ func (t *Table) Connect(now time.Time, a Agent) {
 			l.Peer.Host = n.host.AsSlice()
 		}
 	})
-	t.openStream(n, a.Resume.GetVersions())
+	t.feed.Connect(n.subscriber, a.Resume.GetVersions())
+	t.adoptBlocks(now, n, a.Resume)
+	t.greet(n)
 	t.resume(now, n, a)
 }
 
@@ -116,21 +118,28 @@ const (
 
 // adoptSubnet lets an agent keep the subnet that it has, if that is free.
 func (t *Table) adoptSubnet(now time.Time, n *node, subnet *routes.Prefix) {
-	index, ok := t.plan.indexOf(subnet)
-	if holder := t.leased[index]; ok && holder != nil && t.cfg.isOutdated(holder) {
-		for _, e := range sortedValues(holder.endpoints) {
-			t.removeEndpoint(now, e)
-		}
-		t.changeLease(holder, func(l *routes.Lease) { l.GoneSince = now.UnixNano() })
-		t.release(holder)
-	}
-	if !ok || t.leased[index] != nil {
+	index, isFree := t.vacate(now, subnet)
+	if !isFree {
 		return
 	}
 	t.lease(now, n, index)
 	if !t.hadPlan && now.Sub(t.start) < maxHold { // the registry was lost, so the topics are partial until all agents are back
 		t.feed.Hold(now.Add(holdGap))
 	}
+}
+
+// vacate returns the index of a subnet that a returning agent reports as its own, and whether it is free. A holder that is known only
+// from a backup loses its lease, because that agent must have been removed since.
+func (t *Table) vacate(now time.Time, subnet *routes.Prefix) (index int, isFree bool) {
+	index, ok := t.plan.indexOf(subnet)
+	if holder := t.holder(index); ok && holder != nil && t.cfg.isOutdated(holder) {
+		for _, e := range sortedValues(holder.endpoints) {
+			t.removeEndpoint(now, e)
+		}
+		t.changeLease(holder, func(l *routes.Lease) { l.GoneSince = now.UnixNano() })
+		t.release(holder)
+	}
+	return index, ok && t.holder(index) == nil
 }
 
 // isOutdated reports whether all that is known of n comes from a backup.
@@ -151,7 +160,7 @@ func (k *keyring) whyUnfit(n *node) error {
 // freeSubnet returns the index of the lowest free subnet. After a restore it returns the highest, because agents that
 // joined after the backup have the lowest. A subnet near the site's addresses is the last resort.
 func (t *Table) freeSubnet() (int, error) {
-	isFree := func(i int) bool { return t.leased[i] == nil }
+	isFree := func(i int) bool { return t.holder(i) == nil }
 	isFit := func(i int) bool { return isFree(i) && !t.isOnSite(t.plan.subnet(i).Net()) }
 	for t.firstFree < t.plan.subnets && !isFit(t.firstFree) {
 		t.firstFree++
@@ -160,7 +169,7 @@ func (t *Table) freeSubnet() (int, error) {
 	if lowest == t.plan.subnets {
 		lowest, accepts = 0, isFree
 	}
-	for step := 0; lowest+step < t.plan.subnets && len(t.leased) < t.plan.subnets; step++ {
+	for step := 0; lowest+step < t.plan.subnets && !t.isFull(); step++ {
 		i := lowest + step
 		if t.cfg.Restored {
 			i = t.plan.subnets - 1 - step
@@ -188,7 +197,7 @@ func (t *Table) ensureLease(now time.Time, n *node) error {
 
 // leaseAll gives all agents that can have one a subnet, as far as there are any.
 func (t *Table) leaseAll(now time.Time) {
-	if len(t.leased) == len(t.nodes) || len(t.leased) == t.plan.subnets {
+	if len(t.leased) == len(t.nodes) || t.isFull() {
 		return
 	}
 	for _, id := range sorted.Keys(t.nodes) {
@@ -207,7 +216,8 @@ func (t *Table) lease(now time.Time, n *node, index int) {
 	t.useSubnet(peer.GetSubnet().Net())
 	t.addLease(now, n, index, &routes.Lease{AgentId: string(n.id), Peer: peer})
 	t.save(registry.Lease(n.id, n.lease))
-	t.openStream(n, nil)
+	t.feed.Connect(n.subscriber, nil)
+	t.greet(n)
 }
 
 func (t *Table) addLease(now time.Time, n *node, index int, l *routes.Lease) {
@@ -236,8 +246,7 @@ func (t *Table) changeLease(n *node, change func(*routes.Lease)) {
 	before := n.lease
 	n.lease = proto.CloneOf(before)
 	change(n.lease)
-	moved := !isSameEnd(before.GetPeer(), n.lease.GetPeer())
-	if !moved && before.GetLostSince() == n.lease.GetLostSince() && before.GetGoneSince() == n.lease.GetGoneSince() {
+	if proto.Equal(before, n.lease) {
 		n.lease = before
 		return
 	}
@@ -251,21 +260,18 @@ func isSameEnd(a, b *routes.Peer) bool {
 	return bytes.Equal(a.GetHost(), b.GetHost()) && bytes.Equal(a.GetKey(), b.GetKey())
 }
 
-// release frees the subnet of an agent that is gone.
+// release frees the subnet and the blocks of an agent that is gone.
 func (t *Table) release(n *node) {
-	index, _ := t.plan.indexOf(n.lease.GetPeer().GetSubnet())
-	delete(t.leased, index)
+	for _, subnet := range subnetsOf(n.lease) {
+		index, _ := t.plan.indexOf(subnet)
+		delete(t.leased, index)
+		delete(t.blocks, index)
+		t.firstFree = min(t.firstFree, index)
+	}
 	t.keys.moveKey(n, n.lease, nil)
-	t.firstFree = min(t.firstFree, index)
 	delete(t.nodes, n.id)
 	t.feed.Unsubscribe(n.subscriber, publishedTopic)
 	t.save(registry.Lease(n.id, nil))
-}
-
-// openStream starts to send Updates to a connected agent that has these versions of topics.
-func (t *Table) openStream(n *node, versions []*routes.Version) {
-	t.feed.Connect(n.subscriber, versions)
-	t.greet(n)
 }
 
 func (t *Table) greet(n *node) {

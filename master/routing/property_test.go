@@ -129,6 +129,9 @@ func (w *world) model(a *agent) map[string]string {
 	addPeer := func(b *agent) {
 		if subnet := b.view.Config().Subnet; b != a && subnet.IsValid() {
 			want[fmt.Sprint("peer ", subnet)] = b.ip
+			if blocks := b.view.Blocks(); len(blocks) > 0 {
+				want[fmt.Sprint("blocks ", subnet)] = fmt.Sprint(blocks)
+			}
 		}
 	}
 	joined := map[string]bool{}

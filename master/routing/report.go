@@ -73,12 +73,12 @@ func (t *Table) apply(now time.Time, n *node, number uint64, locals map[uint64]*
 	return refused
 }
 
-// mayUse reports whether an address is in n's subnet, and belongs neither to another tenant than r's nor to the agent,
-// which has the first and the last.
+// mayUse reports whether an address is in n's subnet or blocks, and belongs neither to another tenant than r's nor to the agent,
+// which has the first and the last of each.
 func (n *node) mayUse(address uint32, r *routes.Endpoint) bool {
-	base := n.lease.GetPeer().GetSubnet().GetAddress()
+	isInside := func(s *routes.Prefix) bool { return address > s.GetAddress() && address-s.GetAddress() < subnetSize-1 }
 	holder, used := n.tenants[address]
-	return address > base && address-base < subnetSize-1 && (!used || holder.tenant == string(r.GetTenant()))
+	return slices.ContainsFunc(subnetsOf(n.lease), isInside) && (!used || holder.tenant == string(r.GetTenant()))
 }
 
 // resume reconciles the endpoints of an agent with its Hello.

@@ -70,7 +70,7 @@ func (t *Table) followRoster(now time.Time, n *node) {
 		t.changeLease(n, func(l *routes.Lease) { l.GoneSince = now.UnixNano() })
 	default:
 		gone := now.Sub(time.Unix(0, n.lease.GetGoneSince()))
-		if gone >= keepSubnet || gone >= keepScarceSubnet && len(t.leased) == t.plan.subnets {
+		if gone >= keepSubnet || gone >= keepScarceSubnet && t.isFull() {
 			t.release(n)
 			if t.ports.isAnyEverywhere() { // an agent may have found no subnet for the published ports
 				t.leaseAll(now)

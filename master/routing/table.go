@@ -31,6 +31,9 @@ type Config struct {
 	Accounts *ledger.Pools // pay for services, ports and long names; nil: the default limits apply
 	// Encryption is ON or OFF if the operator has set it. Otherwise the cluster keeps what it has.
 	Encryption routes.Encryption
+	// IsCurrent reports whether the cluster is at this release. Until then no agent gets a further block, because a master or an agent
+	// of the previous release would ignore it.
+	IsCurrent func() bool
 }
 
 // Table is the state of the cluster network. Create it with New. It is not safe for concurrent use.
@@ -47,9 +50,10 @@ type Table struct {
 	site map[uint32]bool
 
 	nodes map[ids.AgentID]*node // the agents that have a subnet, or have registered with this master
-	// leased has the nodes with a subnet, by the subnet's index. All indexes below firstFree are in use, by an agent or
-	// by the site.
+	// leased has the nodes with a subnet, by the subnet's index, and blocks has them by the indexes of their further blocks. All
+	// indexes below firstFree are in use, by an agent or by the site.
 	leased    map[int]*node
+	blocks    map[int]*node
 	firstFree int
 	keys      keyring // the keys in their leases
 
@@ -79,7 +83,7 @@ func New(now time.Time, cfg Config, stored registry.Network) *Table {
 	t := &Table{
 		cfg: cfg, feed: feed.New(), nodes: map[ids.AgentID]*node{}, leased: map[int]*node{}, endpoints: map[uint64]*endpoint{},
 		ports: newPorts(cfg.Accounts), start: now, nextSweep: now.Add(sweepInterval), hadPlan: stored.Plan.GetRange() != nil,
-		keys: keyring{holders: map[routes.Key]*node{}}, site: map[uint32]bool{},
+		keys: keyring{holders: map[routes.Key]*node{}}, site: map[uint32]bool{}, blocks: map[int]*node{},
 	}
 	r := stored.Plan.GetRange().Net()
 	if CheckRange(r) != nil || cfg.Range.IsValid() && len(stored.Endpoints) == 0 {
@@ -104,12 +108,15 @@ func (t *Table) restore(now time.Time, stored registry.Network) {
 	var deletions []registry.Change
 	for _, l := range stored.Leases {
 		id := ids.AgentID(l.GetAgentId())
-		if index, ok := t.plan.indexOf(l.GetPeer().GetSubnet()); ok && t.leased[index] == nil {
-			t.nodes[id] = &node{id: id, host: l.GetPeer().HostAddr()}
-			t.addLease(now, t.nodes[id], index, l)
-		} else {
+		n := &node{id: id, host: l.GetPeer().HostAddr()}
+		index, ok := t.plan.indexOf(l.GetPeer().GetSubnet())
+		fits := ok && t.holder(index) == nil && t.restoreBlocks(n, l.GetPeer())
+		if !fits {
 			deletions = append(deletions, registry.Lease(id, nil))
+			continue
 		}
+		t.nodes[id] = n
+		t.addLease(now, n, index, l)
 	}
 	for _, s := range stored.Services {
 		if !t.services.restore(s) {

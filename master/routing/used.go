@@ -25,7 +25,7 @@ const (
 func (t *Table) restoreUsed() {
 	all := []netip.Prefix{routes.BlockOf(t.Range().Addr())} // it has the gateway
 	for _, n := range t.leased {
-		all = append(all, n.lease.GetPeer().GetSubnet().Net())
+		all = append(all, routes.BlocksOf(subnetsOf(n.lease))...)
 	}
 	for address := range t.services.addresses {
 		all = append(all, routes.BlockOf(routes.Addr(address)))
@@ -58,7 +58,7 @@ func (t *Table) use(blocks netip.Prefix) {
 func (t *Table) useSubnet(subnet netip.Prefix) {
 	spare := 0
 	if !t.isOnSite(subnet) {
-		spare = bits.Len(uint(len(t.leased) / 8))
+		spare = bits.Len(uint((len(t.leased) + len(t.blocks)) / 8))
 	}
 	t.use(netip.PrefixFrom(subnet.Addr(), max(routes.BlockBits-spare, siteBits)))
 }

@@ -13,16 +13,23 @@ import (
 // scans the entire state, so it is meant for tests only.
 func (t *Table) Verify(isLive func(ids.AgentID, *routes.Owner) bool) error {
 	var problems []error
+	held := 0
 	for index, n := range t.leased {
 		if i, ok := t.plan.indexOf(n.lease.GetPeer().GetSubnet()); !ok || i != index || t.nodes[n.id] != n {
 			problems = append(problems, fmt.Errorf("agent %s does not have subnet %d", n.id, index))
 		}
-		if !t.used.Contains(n.lease.GetPeer().GetSubnet().Net().Addr()) {
-			problems = append(problems, fmt.Errorf("agents don't route the subnet of agent %s", n.id))
+		for _, subnet := range subnetsOf(n.lease) {
+			held++
+			if i, _ := t.plan.indexOf(subnet); t.holder(i) != n || !t.used.Contains(subnet.Net().Addr()) {
+				problems = append(problems, fmt.Errorf("agents don't route %v to agent %s", subnet.Net(), n.id))
+			}
 		}
 		if key := routes.KeyOf(n.lease.GetPeer().GetKey()); key.IsValid() && t.keys.holders[key] != n {
 			problems = append(problems, fmt.Errorf("agent %s has the key of another", n.id))
 		}
+	}
+	if held != len(t.leased)+len(t.blocks) {
+		problems = append(problems, fmt.Errorf("the leases have %d subnets, but %d are taken", held, len(t.leased)+len(t.blocks)))
 	}
 	for address := range t.services.addresses {
 		if !t.used.Contains(routes.Addr(address)) {

@@ -32,6 +32,8 @@ type world struct {
 	agents []*agent
 	tasks  map[string]*task // by ID, until their containers are gone
 	trust  bool             // the master believes agents about endpoints that it lacks
+
+	upgrading bool // some machine still runs the previous release
 }
 
 type agent struct {
@@ -75,6 +77,7 @@ func newWorld(t *testing.T, agents int, cidr string) *world {
 	w.cfg = routing.Config{MasterPort: 5050, State: func(id ids.AgentID) roster.State {
 		return w.agents[slices.IndexFunc(w.agents, func(a *agent) bool { return a.id == id })].state
 	}}
+	w.cfg.IsCurrent = func() bool { return !w.upgrading }
 	w.must(w.cfg.Range.UnmarshalText([]byte(cidr))) // empty: the masters choose
 	w.failOver()
 	for range agents {
@@ -327,6 +330,10 @@ func (a *agent) take() {
 	}
 	for _, p := range c.Peers {
 		a.kernel[fmt.Sprint("peer ", p.Subnet)] = p.Host.String()
+		delete(a.kernel, fmt.Sprint("blocks ", p.Subnet))
+		if len(p.Blocks) > 0 {
+			a.kernel[fmt.Sprint("blocks ", p.Subnet)] = fmt.Sprint(p.Blocks)
+		}
 	}
 	for _, m := range c.Members {
 		a.kernel[fmt.Sprint("member ", m.Address)] = fmt.Sprint(m.Tenant, m.Networks)
@@ -339,6 +346,7 @@ func (a *agent) take() {
 	}
 	for _, p := range c.RemovedPeers {
 		delete(a.kernel, fmt.Sprint("peer ", p))
+		delete(a.kernel, fmt.Sprint("blocks ", p))
 	}
 	for _, m := range c.RemovedMembers {
 		delete(a.kernel, fmt.Sprint("member ", m))

@@ -137,6 +137,7 @@ func (h *Host) MTU() int { return h.cfg.MTU }
 // Errors: errs.Unsupported, errs.Forbidden, errs.Conflict if the tunnel's port is in use.
 func (h *Host) Load(all wiring.Changes) (err error) {
 	h.watch.noticed.Store(false)
+	h.cfg.Blocks = all.Blocks
 	h.used, h.peers = all.Used, map[netip.Prefix]wiring.Peer{}
 	maps.Copy(h.peers, all.Peers)
 	if err := h.followCard(); err != nil {
@@ -163,6 +164,7 @@ func (h *Host) Load(all wiring.Changes) (err error) {
 
 // Apply makes changes. After an error, the caller must call Load.
 func (h *Host) Apply(c wiring.Changes) error {
+	h.cfg.Blocks = c.Blocks
 	if !slices.Equal(c.Used, h.used) {
 		h.used = c.Used
 		if err := converge(h.compareRoutes).err; err != nil {

@@ -80,9 +80,9 @@ func (h *Host) taskRoute(a netip.Addr, index int) *netlink.Route {
 	return &netlink.Route{LinkIndex: index, Dst: single(a), Scope: netlink.SCOPE_LINK, Src: h.cfg.Gateway.AsSlice(), Protocol: routeProtocol}
 }
 
-// peerRoute leads another agent's subnet to its end of a VXLAN tunnel.
-func (h *Host) peerRoute(subnet netip.Prefix) *netlink.Route {
-	return &netlink.Route{Dst: ipNet(subnet), LinkIndex: h.tunnel, Gw: wiring.HostAddress(subnet).AsSlice(), Flags: int(netlink.FLAG_ONLINK),
+// peerRoute leads a block, which may be the subnet itself, to the end of a VXLAN tunnel that belongs to the agent with a subnet.
+func (h *Host) peerRoute(subnet, block netip.Prefix) *netlink.Route {
+	return &netlink.Route{Dst: ipNet(block), LinkIndex: h.tunnel, Gw: wiring.HostAddress(subnet).AsSlice(), Flags: int(netlink.FLAG_ONLINK),
 		Src: wiring.HostAddress(h.cfg.Subnet).AsSlice(), Protocol: routeProtocol}
 }
 
@@ -99,8 +99,10 @@ func (h *Host) plannedRoutes() []*netlink.Route {
 			all = append(all, h.taskRoute(a, t.index))
 		}
 	}
-	for subnet := range h.vxlanPeers() {
-		all = append(all, h.peerRoute(subnet))
+	for subnet, p := range h.vxlanPeers() {
+		for _, block := range blocksOf(subnet, p) {
+			all = append(all, h.peerRoute(subnet, block))
+		}
 	}
 	return all
 }
@@ -180,7 +182,7 @@ func (h *Host) compareRoutes() (all []difference, _ error) {
 // isOfEndedTask reports whether a destination is the address of a task that the plan lacks. Detach may be deleting its device.
 func (h *Host) isOfEndedTask(destination netip.Prefix) bool {
 	a := destination.Addr()
-	return destination.IsSingleIP() && h.cfg.Subnet.Contains(a) && a != wiring.HostAddress(h.cfg.Subnet) && h.tasks[a] == nil
+	return destination.IsSingleIP() && h.cfg.Owns(a) && a != wiring.HostAddress(h.cfg.Subnet) && h.tasks[a] == nil
 }
 
 // checkRules returns an error if the machine's routing rules (`ip rule`) keep packets from the plan's routes. The plan has no rule,

@@ -67,6 +67,7 @@ func buildRules(cfg Config, cgroup, otherCards clause, f forwarding) []message {
 	r.set(wiring.Reserved, key{destination}, nil)
 	r.set(wiring.ReservedFor, key{source, destination}, nil)
 	r.set(wiring.UsedBlocks, key{source}, nil)
+	r.set(wiring.OwnBlocks, key{source}, nil)
 	r.set(wiring.Agents, key{source}, nil)
 	r.set(calledSet, key{destination}, nil, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_TIMEOUT|unix.NFT_SET_EVAL))
 
@@ -163,6 +164,14 @@ func (r *ruleset) hostBits() []byte {
 	return binary.BigEndian.AppendUint32(nil, ^binary.BigEndian.Uint32(net.CIDRMask(r.Subnet.Bits(), 32)))
 }
 
+// subnetOf is the first address of an address's subnet or further block.
+func (r *ruleset) subnetOf(f field) key {
+	return key{{size: f.size, load: func(uint32) clause { return f.and(net.CIDRMask(r.Subnet.Bits(), 32)) }}}
+}
+
+// isOwn matches if an address is in this agent's subnet or in one of its further blocks.
+func (r *ruleset) isOwn(f field) clause { return r.subnetOf(f).in(wiring.OwnBlocks) }
+
 // isHostAddress matches if an address of the range is the first of its subnet.
 func (r *ruleset) isHostAddress(f field) clause {
 	return f.masked(r.hostBits(), expr.CmpOpEq, native(0))
@@ -245,11 +254,11 @@ func (r *ruleset) backends(kind wiring.Kind) {
 	draw(1)
 }
 
-// refuseEndedTasks adds a rule that resets TCP connections to the addresses of this agent's subnet that no task has.
+// refuseEndedTasks adds a rule that resets TCP connections to the addresses of this agent that no task has.
 // Their route leads to the tunnel, like that of all used blocks. With a route that rejects them, an open connection
 // would only get ICMP errors, which it ignores.
 func (r *ruleset) refuseEndedTasks() {
-	r.rule("no such task", protocol.is(unix.IPPROTO_TCP), destination.within(r.Subnet), key{destination, destination}.notIn(wiring.Hairpin),
+	r.rule("no such task", protocol.is(unix.IPPROTO_TCP), r.isOwn(destination), key{destination, destination}.notIn(wiring.Hairpin),
 		destination.isNot(wiring.HostAddress(r.Subnet).AsSlice()...), flowState.hasAny(expr.CtStateBitNEW|expr.CtStateBitESTABLISHED),
 		goTo("refuse"))
 }
@@ -261,7 +270,7 @@ func (r *ruleset) forwarding() {
 	r.hook("between", "filter", unix.NF_INET_FORWARD, filter)
 	r.rule("tunnel packet by NAT", r.toTunnelPort, r.drop)
 	r.rule("an unused address looks like another tenant's", r.fromTask, outDevice.named(tunnelDevice),
-		flowState.hasAny(expr.CtStateBitNEW), called.within(r.Subnet), goTo("to_tunnel"))
+		flowState.hasAny(expr.CtStateBitNEW), r.isOwn(called), goTo("to_tunnel"))
 	r.refuseEndedTasks()
 	r.rule("", r.known, r.accept)
 	r.rule("would reset its connection", r.fromOurs, invalid, r.drop)
@@ -342,8 +351,8 @@ func (r *ruleset) leaving() {
 	r.rule("", outDevice.named(tunnelDevice), r.published, sendFrom(wiring.EntryAddress(r.Subnet)))
 	r.rule("relay", outDevice.named(tunnelDevice), priority.is(native(wiring.RelayPriority)...), sendFrom(wiring.EntryAddress(r.Subnet)))
 	r.rule("the HTTPS proxy", outDevice.named(tunnelDevice), user.is(native(wiring.ProxyUser)...), sendFrom(wiring.EntryAddress(r.Subnet)))
-	r.rule("root", outDevice.named(tunnelDevice), source.outside(r.Subnet), sendFrom(wiring.HostAddress(r.Subnet)))
-	r.rule("", source.within(r.Subnet), destination.isUnused(), encode(&expr.Masq{FullyRandom: true}))
+	r.rule("root", outDevice.named(tunnelDevice), r.subnetOf(source).notIn(wiring.OwnBlocks), sendFrom(wiring.HostAddress(r.Subnet)))
+	r.rule("", r.isOwn(source), destination.isUnused(), encode(&expr.Masq{FullyRandom: true}))
 
 	r.hook("approve", "filter", unix.NF_INET_POST_ROUTING, sourceNAT+1)
 	r.rule("the agent pings these", outDevice.named(tunnelDevice), flowDirection.is(original), r.noteCalled(unix.NFT_DYNSET_OP_ADD))

@@ -180,30 +180,51 @@ func (h *Host) vxlanPeers() map[netip.Prefix]wiring.Peer {
 	return h.peers
 }
 
+// blocksOf returns a peer's subnet and then its further blocks, or nothing for the zero value.
+func blocksOf(subnet netip.Prefix, p wiring.Peer) []netip.Prefix {
+	if !p.Machine.IsValid() {
+		return nil
+	}
+	return append([]netip.Prefix{subnet}, p.Blocks...)
+}
+
 // changePeers applies changes to the plan's peers, and to the kernel.
 func (h *Host) changePeers(peers map[netip.Prefix]wiring.Peer) error {
 	for subnet, p := range peers {
+		old := h.peers[subnet]
 		h.peers[subnet] = p
 		if !p.Machine.IsValid() {
 			delete(h.peers, subnet)
+		}
+		if h.wireGuard != nil {
+			continue
+		}
+		if err := h.changeVXLANPeer(subnet, old, p); err != nil {
+			return fmt.Errorf("the route to subnet %s: %w", subnet, err)
 		}
 	}
 	if h.wireGuard != nil {
 		return h.wireGuard.change(peers, h.cfg.TunnelPort)
 	}
-	for subnet, p := range peers {
-		var err error
-		route, neighbour := h.peerRoute(subnet), h.peerNeighbour(subnet)
-		if p.Machine.IsValid() {
-			err = errors.Join(h.links.NeighSet(h.fdbEntry(neighbour.HardwareAddr, p.Machine)), h.links.NeighSet(neighbour),
-				h.links.RouteReplace(route))
-		} else {
-			err = errors.Join(ignoreMissing(h.links.RouteDel(route)), ignoreMissing(h.links.NeighDel(neighbour)),
-				ignoreMissing(h.links.NeighDel(h.fdbEntry(neighbour.HardwareAddr, netip.IPv4Unspecified()))))
-		}
-		if err != nil {
-			return fmt.Errorf("the route to subnet %s: %w", subnet, err)
+	return nil
+}
+
+// changeVXLANPeer replaces one peer, of which either version may be the zero value. A block may have gone to another peer already. Its
+// new route stays, because the deletion names the old gateway.
+func (h *Host) changeVXLANPeer(subnet netip.Prefix, old, p wiring.Peer) (err error) {
+	neighbour, blocks := h.peerNeighbour(subnet), blocksOf(subnet, p)
+	for _, block := range blocksOf(subnet, old) {
+		if !slices.Contains(blocks, block) {
+			err = errors.Join(err, ignoreMissing(h.links.RouteDel(h.peerRoute(subnet, block))))
 		}
 	}
-	return nil
+	if !p.Machine.IsValid() {
+		return errors.Join(err, ignoreMissing(h.links.NeighDel(neighbour)),
+			ignoreMissing(h.links.NeighDel(h.fdbEntry(neighbour.HardwareAddr, netip.IPv4Unspecified()))))
+	}
+	err = errors.Join(err, h.links.NeighSet(h.fdbEntry(neighbour.HardwareAddr, p.Machine)), h.links.NeighSet(neighbour))
+	for _, block := range blocks {
+		err = errors.Join(err, h.links.RouteReplace(h.peerRoute(subnet, block)))
+	}
+	return err
 }

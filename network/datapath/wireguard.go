@@ -1,7 +1,7 @@
 package datapath
 
 // In an encrypted cluster, the tunnel's device is the kernel's WireGuard. The whole range is routed to it, and each peer's
-// subnet is tied to that peer's key. The kernel thus sends a packet only to the agent that has its destination, accepts one
+// subnet and blocks are tied to its key. The kernel thus sends a packet only to the agent that has its destination, accepts one
 // only from the agent that has its source, and drops all others. See docs/design/network.md#encryption.
 
 import (
@@ -55,9 +55,16 @@ var errNoWireGuard = fmt.Errorf("%s: %s: %w", routes.NoWireGuard, routes.Install
 
 // wireGuard configures the peers of the device.
 type wireGuard struct {
-	client *wgctrl.Client
+	client wireGuardClient
 	peers  map[netip.Prefix]wiring.Peer // those that the device has, once Load has succeeded; each has a key of its own
 	added  []netip.Prefix               // the peers that TakeNewPeers has not returned yet
+}
+
+// wireGuardClient is a *wgctrl.Client, except in tests.
+type wireGuardClient interface {
+	Device(name string) (*wgtypes.Device, error)
+	ConfigureDevice(name string, cfg wgtypes.Config) error
+	Close() error
 }
 
 func openWireGuard() (*wireGuard, error) {
@@ -103,15 +110,21 @@ func (h *Host) compareWireGuard(isUnreachable func(netip.Addr) bool) ([]differen
 	w.peers = make(map[netip.Prefix]wiring.Peer, len(h.peers))
 	var strangers []routes.Key
 	for _, p := range device.Peers {
-		var subnet netip.Prefix
-		if len(p.AllowedIPs) == 1 {
-			subnet = prefix(&p.AllowedIPs[0])
+		var allowed []netip.Prefix
+		for _, n := range p.AllowedIPs {
+			allowed = append(allowed, prefix(&n))
 		}
-		want := h.peers[subnet]
-		if !want.Key.IsValid() || want.Key != routes.Key(p.PublicKey) || p.PresharedKey != (wgtypes.Key{}) {
+		slices.SortFunc(allowed, netip.Prefix.Compare)
+		i := slices.IndexFunc(allowed, func(s netip.Prefix) bool {
+			return h.peers[s].Key.IsValid() && h.peers[s].Key == routes.Key(p.PublicKey)
+		})
+		if i < 0 || p.PresharedKey != (wgtypes.Key{}) {
 			strangers = append(strangers, routes.Key(p.PublicKey))
 			continue
 		}
+		subnet := allowed[i]
+		want := h.peers[subnet]
+		want.Blocks = slices.Delete(allowed, i, i+1)
 		isAtMachine := p.Endpoint != nil && p.Endpoint.Port == int(port) && address(p.Endpoint.IP) == want.Machine
 		if !isAtMachine && isUnreachable(want.Machine) {
 			want.Machine = netip.Addr{}
@@ -120,7 +133,7 @@ func (h *Host) compareWireGuard(isUnreachable func(netip.Addr) bool) ([]differen
 	}
 	wrong := len(strangers)
 	for subnet, p := range h.peers {
-		if p.Key.IsValid() && p != w.peers[subnet] {
+		if p.Key.IsValid() && !p.Equal(w.peers[subnet]) {
 			wrong++
 		}
 	}
@@ -150,15 +163,21 @@ const (
 	manyRemovals = 64
 )
 
-// write removes keys from the device, and then adds those of the peers that w.peers lacks.
+// write removes keys from the device, and then writes those of the peers that differ from w.peers.
 func (w *wireGuard) write(gone []routes.Key, peers map[netip.Prefix]wiring.Peer, port uint16) error {
 	var steps []wgtypes.PeerConfig
-	add := func(subnet netip.Prefix, p wiring.Peer) {
-		w.added = append(w.added, subnet)
-		steps = append(steps, wgtypes.PeerConfig{
-			PublicKey: wgtypes.Key(p.Key), Endpoint: net.UDPAddrFromAddrPort(netip.AddrPortFrom(p.Machine, port)),
-			ReplaceAllowedIPs: true, AllowedIPs: []net.IPNet{*ipNet(subnet)},
-		})
+	add := func(subnet netip.Prefix, old, p wiring.Peer) {
+		// While the kernel replaces a peer's addresses, it refuses the packets for them. So further blocks are only added.
+		loses := slices.ContainsFunc(old.Blocks, func(b netip.Prefix) bool { return !slices.Contains(p.Blocks, b) })
+		step := wgtypes.PeerConfig{PublicKey: wgtypes.Key(p.Key), ReplaceAllowedIPs: loses || old.Key != p.Key}
+		for _, block := range blocksOf(subnet, p) {
+			step.AllowedIPs = append(step.AllowedIPs, *ipNet(block))
+		}
+		if old.Key != p.Key || old.Machine != p.Machine {
+			w.added = append(w.added, subnet)
+			step.Endpoint = net.UDPAddrFromAddrPort(netip.AddrPortFrom(p.Machine, port))
+		}
+		steps = append(steps, step)
 	}
 	if len(gone) > max(manyRemovals, len(w.peers)) {
 		if err := w.client.ConfigureDevice(tunnelDevice, wgtypes.Config{ReplacePeers: true}); err != nil {
@@ -167,7 +186,7 @@ func (w *wireGuard) write(gone []routes.Key, peers map[netip.Prefix]wiring.Peer,
 		gone = nil
 		for subnet, p := range w.peers {
 			if p.Machine.IsValid() { // otherwise it is among the changes
-				add(subnet, p)
+				add(subnet, wiring.Peer{}, p)
 			}
 		}
 	}
@@ -175,9 +194,9 @@ func (w *wireGuard) write(gone []routes.Key, peers map[netip.Prefix]wiring.Peer,
 		steps = append(steps, wgtypes.PeerConfig{PublicKey: wgtypes.Key(key), Remove: true})
 	}
 	for subnet, p := range peers {
-		if p.Key.IsValid() && p != w.peers[subnet] {
+		if old := w.peers[subnet]; p.Key.IsValid() && !p.Equal(old) {
 			w.peers[subnet] = p
-			add(subnet, p)
+			add(subnet, old, p)
 		}
 	}
 	for part := range slices.Chunk(steps, peersPerRequest) {

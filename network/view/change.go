@@ -23,8 +23,9 @@ type Config struct {
 // Peer is another agent that this one exchanges tunnel packets with.
 type Peer struct {
 	Subnet netip.Prefix
-	Host   netip.Addr // the address of its machine; two peers can have the same
-	Key    routes.Key // the zero value if the cluster does not encrypt, or that agent can't
+	Host   netip.Addr    // the address of its machine; two peers can have the same
+	Key    routes.Key    // the zero value if the cluster does not encrypt, or that agent can't
+	Blocks routes.Blocks // sorted; has at least those of its further blocks in which the view has an endpoint
 }
 
 // NetworkID identifies one network of one tenant. Two containers may connect to each other if they have one in common.
@@ -84,6 +85,11 @@ type Change struct {
 	All bool
 	// Config is always set to the current one. If it differs from that of the previous Change, All is true.
 	Config Config
+	// Blocks is always set to the agent's further blocks, which extend Config.Subnet. Unless All is true, it begins with those of
+	// the previous Change, and no container of the agent has an address in the new ones.
+	Blocks routes.Blocks
+	// Grown is true if Blocks has new ones.
+	Grown bool
 	// Used has the parts of the range that the machine must route. It is nil if they have not changed, and All is false.
 	Used routes.Blocks
 	// Snapshot is the state after the change. It is never nil.
@@ -106,6 +112,6 @@ type Change struct {
 
 // IsEmpty reports whether c changes nothing.
 func (c *Change) IsEmpty() bool {
-	return !c.All && len(c.Used)+len(c.Networks)+len(c.Peers)+len(c.Members)+len(c.Frontends)+len(c.Ports)+
+	return !c.All && !c.Grown && len(c.Used)+len(c.Networks)+len(c.Peers)+len(c.Members)+len(c.Frontends)+len(c.Ports)+
 		len(c.RemovedPeers)+len(c.RemovedMembers)+len(c.RemovedFrontends)+len(c.RemovedPorts) == 0
 }

@@ -97,7 +97,7 @@ type derived struct {
 	addresses index[serviceID, serviceCopy]
 	names     map[uint32]map[*topic]serviceID
 
-	hosts map[netip.Prefix]map[Peer]int // how many items name each machine and key as those of a subnet
+	hosts map[netip.Prefix]map[peerFact]int // how many items state each fact about the peer with a subnet
 
 	// What take must compute again. With all, it reports everything.
 	all            bool
@@ -120,7 +120,7 @@ func newDerived() derived {
 	d := derived{
 		entries: map[entryID]entry{}, own: index[Owner, entryID]{}, byAddress: index[uint32, entryID]{},
 		byService: index[serviceID, entryID]{}, byPort: index[PortID, portEntry]{}, addresses: index[serviceID, serviceCopy]{},
-		names: map[uint32]map[*topic]serviceID{}, hosts: map[netip.Prefix]map[Peer]int{},
+		names: map[uint32]map[*topic]serviceID{}, hosts: map[netip.Prefix]map[peerFact]int{},
 		peers: map[netip.Prefix]Peer{}, frontends: map[uint32]Frontend{}, ports: map[PortID]Port{},
 		unready: map[uint32]bool{},
 	}
@@ -197,18 +197,27 @@ func (d *derived) removeService(t *topic, s *routes.Service) {
 	d.dirtyFrontends[s.GetAddress()] = true
 }
 
+// peerFact says that a block, which may be the peer's subnet, belongs to a machine with a key.
+type peerFact struct {
+	block netip.Prefix
+	host  netip.Addr
+	key   routes.Key
+}
+
 func (d *derived) countPeer(p *routes.Peer, n int) {
-	subnet := p.GetSubnet().Net()
-	host := Peer{subnet, p.HostAddr(), routes.KeyOf(p.GetKey())}
-	if !subnet.IsValid() || !host.Host.IsValid() {
+	subnet, host := p.GetSubnet().Net(), p.HostAddr()
+	if !subnet.IsValid() || !host.IsValid() {
 		return
 	}
 	if d.hosts[subnet] == nil {
-		d.hosts[subnet] = map[Peer]int{}
+		d.hosts[subnet] = map[peerFact]int{}
 	}
-	d.hosts[subnet][host] += n
-	if d.hosts[subnet][host] == 0 {
-		delete(d.hosts[subnet], host)
+	for _, block := range append(routes.BlocksOf(p.GetBlocks()), subnet) {
+		fact := peerFact{block, host, routes.KeyOf(p.GetKey())}
+		d.hosts[subnet][fact] += n
+		if d.hosts[subnet][fact] == 0 {
+			delete(d.hosts[subnet], fact)
+		}
 	}
 	if len(d.hosts[subnet]) == 0 {
 		delete(d.hosts, subnet)
@@ -259,11 +268,17 @@ func (d *derived) takePeers(c *Change) {
 			}
 			continue
 		}
-		// All items agree on the machine and the key, because the master changes them in one Update.
-		p := slices.MinFunc(slices.Collect(maps.Keys(d.hosts[subnet])), func(a, b Peer) int {
-			return cmp.Or(a.Host.Compare(b.Host), slices.Compare(a.Key[:], b.Key[:]))
+		// All items agree on the machine and the key, because the master changes them in one Update. Older items lack some blocks.
+		facts := slices.SortedFunc(maps.Keys(d.hosts[subnet]), func(a, b peerFact) int {
+			return cmp.Or(a.host.Compare(b.host), slices.Compare(a.key[:], b.key[:]), a.block.Compare(b.block))
 		})
-		if p != old {
+		p := Peer{Subnet: subnet, Host: facts[0].host, Key: facts[0].key}
+		for _, f := range facts {
+			if f.block != subnet && f.host == p.Host && f.key == p.Key {
+				p.Blocks = append(p.Blocks, f.block)
+			}
+		}
+		if p.Host != old.Host || p.Key != old.Key || !slices.Equal(p.Blocks, old.Blocks) {
 			d.peers[subnet] = p
 			c.Peers = append(c.Peers, p)
 		}

@@ -12,9 +12,15 @@ import (
 // Snapshot is the state of a View at one moment. It never changes, so any goroutine may read it. The zero value is empty.
 type Snapshot struct {
 	Config   Config
+	Blocks   routes.Blocks                // as in Change
 	Used     routes.Blocks                // the parts of Config.Range that the cluster uses
 	networks *btree.Map[string, *Network] // by NetworkID.key
 	members  *btree.Map[uint32, Member]   // by address
+}
+
+// Owns reports whether an address is in the agent's subnet or in one of its further blocks.
+func (s *Snapshot) Owns(a netip.Addr) bool {
+	return s.Config.Subnet.Contains(a) || s.Blocks.Contains(a)
 }
 
 // Member returns the container that has an address, on this agent or another.

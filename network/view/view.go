@@ -24,6 +24,8 @@ const SubnetPatience = 15 * time.Minute
 // View is what one agent knows of the cluster network. Create it with New. It is not safe for concurrent use.
 type View struct {
 	config      Config
+	blocks      routes.Blocks // the agent's further blocks
+	grown       bool          // blocks has got new ones since the last Take
 	used, taken routes.Blocks // the used parts of the range, now and at the last Take
 	topics      map[topicID]*topic
 	pending     []*routes.Part // the parts of Updates that the next one continues
@@ -80,6 +82,9 @@ func New() *View {
 // Config returns the agent's place in the cluster network.
 func (v *View) Config() Config { return v.config }
 
+// Blocks returns the agent's further blocks, which extend its subnet.
+func (v *View) Blocks() routes.Blocks { return v.blocks }
+
 // Apply applies a master's Update, or keeps it until the last of a series arrives.
 //
 // Errors: errs.Corrupt if a part can't be decoded. The series is then discarded.
@@ -99,8 +104,8 @@ func (v *View) Apply(u *routes.Update) error {
 			Subnet: u.GetSelf().GetSubnet().Net(), Host: u.GetSelf().HostAddr(),
 			// Masters that have lost their records must not end the encryption. Only an operator can.
 			Encrypted: plan.GetEncryption() == routes.Encryption_ON || v.config.Encrypted && plan.GetEncryption() != routes.Encryption_OFF,
-		})
-		v.used = usedOf(u)
+		}, routes.BlocksOf(u.GetSelf().GetBlocks()))
+		v.used = routes.BlocksOf(u.GetUsed())
 	}
 	if u.GetMore() {
 		return nil
@@ -112,21 +117,20 @@ func (v *View) Apply(u *routes.Update) error {
 	return nil
 }
 
-// usedOf returns the used parts of the range from an Update that has a plan.
-func usedOf(u *routes.Update) (used routes.Blocks) {
-	for _, p := range u.GetUsed() {
-		used = append(used, p.Net())
-	}
-	return used
-}
+func (v *View) owns(a netip.Addr) bool { return v.config.Subnet.Contains(a) || v.blocks.Contains(a) }
 
-// configure sets the Config. The subnet decides which endpoints are the agent's own, so all are looked at again.
-func (v *View) configure(c Config) {
-	if c == v.config {
+// configure sets the Config and the further blocks. They decide which endpoints are the agent's own, so all are looked at again.
+func (v *View) configure(c Config, blocks routes.Blocks) {
+	if c == v.config && slices.Equal(blocks, v.blocks) {
 		return
 	}
-	v.config = c
-	v.derived.all = true
+	onlyGrows := c == v.config && len(blocks) > len(v.blocks) && slices.Equal(blocks[:len(v.blocks)], v.blocks)
+	for _, l := range v.local { // after a restore, a container can get back a block that the agent had lost
+		onlyGrows = onlyGrows && v.owns(l.Address)
+	}
+	v.config, v.blocks = c, blocks
+	v.grown = v.grown || onlyGrows
+	v.derived.all = v.derived.all || !onlyGrows
 	for _, t := range v.topics {
 		for id, e := range t.endpoints {
 			v.setEndpoint(t, id, e)
@@ -186,7 +190,7 @@ func (v *View) setEndpoint(t *topic, id uint64, r *routes.Endpoint) {
 	}
 	t.endpoints[id] = r
 	e := entry{record: r, ready: r.GetReady() && !r.GetEnded(), fallback: r.GetFallback() && !r.GetEnded(), suspect: r.GetSuspect()}
-	if e.own = v.config.Subnet.Contains(routes.Addr(r.GetAddress())); e.own {
+	if e.own = v.owns(routes.Addr(r.GetAddress())); e.own {
 		local := v.local[OwnerOf(r.GetOwner())]
 		serves := local.Serves() && !r.GetEnded() && routes.Number(local.Address) == r.GetAddress()
 		e.ready, e.fallback = serves && local.Ready, serves && local.Fallback
@@ -260,6 +264,8 @@ func (v *View) RoutesOf(o Owner) (list sites.RouteList, isKnown bool) {
 // Take returns what has changed since the previous call. Its cost depends on the size of the change, not of the view.
 func (v *View) Take() Change {
 	c := v.derived.take(v.config)
+	c.Blocks, c.Grown = v.blocks, v.grown
+	v.grown = false
 	if c.All || !slices.Equal(v.used, v.taken) {
 		c.Used = v.used
 		v.taken = v.used
@@ -280,7 +286,7 @@ func (v *View) Take() Change {
 	}
 	v.stale = map[topicID]bool{}
 	slices.SortFunc(c.Networks, func(a, b NetworkID) int { return cmp.Compare(a.key(), b.key()) })
-	c.Snapshot = &Snapshot{Config: v.config, Used: v.used, networks: v.networks.Copy(), members: v.derived.members.Copy()}
+	c.Snapshot = &Snapshot{Config: v.config, Blocks: v.blocks, Used: v.used, networks: v.networks.Copy(), members: v.derived.members.Copy()}
 	return c
 }
 
@@ -300,7 +306,7 @@ func (v *View) sortedTopics() []*topic {
 // discards an unfinished series of Updates.
 func (v *View) Resume() *routes.Resume {
 	v.pending = nil
-	r := &routes.Resume{Subnet: routes.NewPrefix(v.config.Subnet), Encrypted: v.config.Encrypted}
+	r := &routes.Resume{Subnet: routes.NewPrefix(v.config.Subnet), Blocks: v.blocks.Prefixes(), Encrypted: v.config.Encrypted}
 	for _, t := range v.sortedTopics() {
 		r.Versions = append(r.Versions, &routes.Version{Topic: t.id.proto(), Digest: t.digest})
 	}
@@ -322,7 +328,7 @@ func (v *View) Resume() *routes.Resume {
 func (v *View) Export() (*routes.Update, error) {
 	u := &routes.Update{
 		Plan: &routes.Plan{Range: routes.NewPrefix(v.config.Range), Services: routes.NewPrefix(v.config.Services)},
-		Self: &routes.Peer{Subnet: routes.NewPrefix(v.config.Subnet), Host: v.config.Host.AsSlice()},
+		Self: &routes.Peer{Subnet: routes.NewPrefix(v.config.Subnet), Host: v.config.Host.AsSlice(), Blocks: v.blocks.Prefixes()},
 		Used: v.used.Prefixes(),
 	}
 	if v.config.Encrypted {

@@ -65,6 +65,14 @@ func (p *Plan) setPayer(a netip.Addr, m *Member) {
 	p.elements.put(Payers, addressField(a), numberField(p.payers[account].number))
 }
 
+// TasksOf returns the number of local tasks that an account has.
+func (p *Plan) TasksOf(account string) int {
+	if payer := p.payers[account]; payer != nil {
+		return payer.tasks
+	}
+	return 0
+}
+
 // Share names one part of the table of flows.
 type Share struct {
 	Account  string
@@ -95,11 +103,11 @@ func (c *FlowCounts) Add(f Flow) {
 	c.all++
 	subnet := c.layout.Subnet
 	isLocal := func(a netip.Addr) bool {
-		return subnet.Contains(a) && a != HostAddress(subnet) && a != EntryAddress(subnet)
+		return c.layout.Owns(a) && a != HostAddress(subnet) && a != EntryAddress(subnet)
 	}
 	task, visitors := f.Client, false
 	if !isLocal(f.Client) {
-		from := netip.PrefixFrom(f.Client, subnet.Bits()).Masked()
+		from := c.layout.blockOf(f.Client)
 		isProxied := f.Client == c.layout.Gateway || f.Client == HostAddress(subnet) // by this agent's HTTPS proxy or relay
 		task, visitors = f.Server.Addr(), !c.layout.Used.Contains(f.Client) || f.Client == EntryAddress(from) || isProxied
 	}

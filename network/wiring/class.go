@@ -25,10 +25,10 @@ func (c *class) meets(other *class) bool {
 	return slices.ContainsFunc(c.Networks, func(n string) bool { return slices.Contains(other.Networks, n) })
 }
 
-// SetRemote notes a task of another agent; nil removes it. It ignores addresses of this agent's subnet:
+// SetRemote notes a task of another agent; nil removes it. It ignores this agent's addresses:
 // the masters may know them under a previous task.
 func (p *Plan) SetRemote(a netip.Addr, m *Member) {
-	if !p.layout.Subnet.Contains(a) {
+	if !p.layout.Owns(a) {
 		p.setTask(a, m, false)
 	}
 }

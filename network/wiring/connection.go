@@ -98,12 +98,12 @@ func (p *Plan) Judge(connections []Connection) Verdicts {
 // judge looks at a connection from its client's side, and then from its server's. It skips a side that is on another agent.
 func (p *Plan) judge(c Connection, known map[use]bool) (result verdict, prompt Prompt, far netip.Addr) {
 	client, server := c.Client.Addr(), c.Server.Addr()
-	if !p.inSubnets(client) || p.layout.Subnet.Contains(client) && p.exists(client) {
+	if !p.inSubnets(client) || p.layout.Owns(client) && p.exists(client) {
 		if result = p.judgeEnd(server, p.isWanted(c, known), c.Phase); result != keep {
 			return result, Prompt{From: c.Called, To: c.Client}, server
 		}
 	}
-	if p.layout.Subnet.Contains(server) && p.tasks[server] != nil {
+	if p.layout.Owns(server) && p.tasks[server] != nil {
 		result = p.judgeEnd(client, p.exists(client), c.Phase)
 	}
 	return result, Prompt{From: c.Caller, To: c.Server}, client
@@ -140,10 +140,6 @@ func (p *Plan) judgeEnd(far netip.Addr, wanted bool, phase Phase) verdict {
 // inSubnets reports whether an address belongs to some agent's subnet.
 func (p *Plan) inSubnets(a netip.Addr) bool {
 	return p.layout.Used.Contains(a) && !p.layout.Services.Contains(a)
-}
-
-func (p *Plan) subnetOf(a netip.Addr) netip.Prefix {
-	return netip.PrefixFrom(a, p.layout.Subnet.Bits()).Masked()
 }
 
 // exists reports whether an address of a subnet is that of a known task, or of the agent's machine.

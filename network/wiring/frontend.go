@@ -161,7 +161,7 @@ func (p *Plan) RemoveFrontend(f Frontend) {
 // task ends, because agents learn of the removal of a backend at different times.
 func (p *Plan) Expose(protocol Protocol, backend netip.AddrPort) {
 	a := backend.Addr()
-	if !p.layout.Subnet.Contains(a) || p.tasks[a] == nil {
+	if !p.layout.Owns(a) || p.tasks[a] == nil {
 		return
 	}
 	key := addressField(a) + protocolField(protocol) + portField(backend.Port())

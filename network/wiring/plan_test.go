@@ -143,7 +143,7 @@ func TestPlanFollowsTheModel(t *testing.T) {
 		}
 		p.SetUsed(nil)
 		k.apply(t, p.Changes())
-		const ownBlocks = 2 // the agent's subnet, and that of the gateway
+		const ownBlocks = 3 // the agent's subnet, as used and as its own, and the block of the gateway
 		if len(k)+len(p.classes) > ownBlocks {
 			t.Fatalf("left: %q, %v", k, p.classes)
 		}
@@ -196,7 +196,8 @@ func TestStaleFlows(t *testing.T) {
 
 func TestPoolReusesLate(t *testing.T) {
 	subnet := netip.MustParsePrefix("10.42.1.0/29")
-	p := NewPool(subnet, nil)
+	p := &Pool{}
+	p.Add(subnet, nil)
 	p.Swept()
 	take := func(n int) (story string) {
 		for range n {
@@ -215,14 +216,17 @@ func TestPoolReusesLate(t *testing.T) {
 	if got += take(5); got != "1:true 2:true 3:true 4:true 5:true 6:true 3:false 1:false exhausted" {
 		t.Errorf("got %s", got)
 	}
-	p = NewPool(subnet, p.stamps)
+	stamps := p.stamps
+	p = &Pool{}
+	p.Add(subnet, stamps)
 	if got := take(6); got != "2:false 4:false 5:false 6:false 3:false 1:false " {
 		t.Errorf("after a restart: got %s", got)
 	}
 }
 
 func TestRestartsReserveFewAddresses(t *testing.T) {
-	p, ann, used := NewPool(testLayout.Subnet, nil), TagOf("ann"), map[netip.Addr]bool{}
+	p, ann, used := &Pool{}, TagOf("ann"), map[netip.Addr]bool{}
+	p.Add(testLayout.Subnet, nil)
 	for range p.Size() {
 		a, _, _ := p.Next(ann)
 		p.Take(a)

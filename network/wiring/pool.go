@@ -9,12 +9,12 @@ import (
 	"mezzo/api/errs"
 )
 
-// Pool hands out the addresses of an agent's subnet. It chooses the one that has been free for longest,
-// because other agents and name caches may still know an address under its previous task.
+// Pool hands out the addresses of an agent's subnet and further blocks. It chooses the one that has been free for longest,
+// because other agents and name caches may still know an address under its previous task. The zero value has no addresses.
 type Pool struct {
-	subnet netip.Prefix
-	clock  uint64 // the highest stamp
-	// These have an entry for each address of the subnet.
+	blocks []netip.Prefix // all of the same size
+	clock  uint64         // the highest stamp
+	// These have an entry for each address of each block.
 	stamps []uint64 // the clock when the address was last taken or released
 	busy   []bool
 	clean  []bool // the kernel tracks no flow of an earlier task with this address
@@ -25,32 +25,44 @@ type Pool struct {
 // keeps restarting would reserve the whole subnet. It is small because reservations never expire.
 const maxIdleReserved = 8
 
-// NewPool returns a pool in which all addresses are free. stamps are the results of Stamp before a
-// restart, by index; any may be missing.
-func NewPool(subnet netip.Prefix, stamps []uint64) *Pool {
-	n := size(subnet)
-	p := &Pool{subnet: subnet, stamps: make([]uint64, n), busy: make([]bool, n), clean: make([]bool, n), owners: make([]Tag, n)}
-	copy(p.stamps, stamps)
+// Add adds a subnet or a block in which all addresses are free. stamps are the results of Stamp before a restart, in the order of
+// the addresses; any may be missing.
+func (p *Pool) Add(block netip.Prefix, stamps []uint64) {
+	n, first := size(block), len(p.stamps)
+	p.blocks = append(p.blocks, block)
+	p.stamps = append(p.stamps, make([]uint64, n)...)
+	p.busy = append(p.busy, make([]bool, n)...)
+	p.clean = append(p.clean, make([]bool, n)...)
+	p.owners = append(p.owners, make([]Tag, n)...)
+	copy(p.stamps[first:], stamps)
 	p.clock = slices.Max(p.stamps)
-	return p
 }
 
 // Size returns the number of addresses for tasks.
-func (p *Pool) Size() int { return len(p.busy) - 2 }
+func (p *Pool) Size() int { return len(p.busy) - 2*len(p.blocks) }
 
-// Reserve keeps an address of the subnet for one principal, even after its task has ended. Other principals get the address only if
+// Has reports whether an address is in one of the pool's blocks.
+func (p *Pool) Has(a netip.Addr) bool { return p.index(a) >= 0 }
+
+// isForTasks reports whether an index is neither the first nor the last of its block; see HostAddress and EntryAddress.
+func (p *Pool) isForTasks(index int) bool {
+	last := size(p.blocks[0]) - 1
+	return index&last != 0 && index&last != last
+}
+
+// Reserve keeps an address of the pool for one principal, even after its task has ended. Other principals get the address only if
 // no other is free, and the caller must then not Expose it for UDP. That protects published UDP ports from stale routes, because a
 // datagram carries no Tag.
 func (p *Pool) Reserve(a netip.Addr, owner Tag) { p.owners[p.index(a)] = owner }
 
-// ReservedFor returns the principal for which an address of the subnet is reserved, or 0.
+// ReservedFor returns the principal for which an address of the pool is reserved, or 0.
 func (p *Pool) ReservedFor(a netip.Addr) Tag { return p.owners[p.index(a)] }
 
 // oldest returns the index of the address that has been free for longest, or 0, and the number of free addresses. It considers only
 // the addresses whose reservation matches.
 func (p *Pool) oldest(matches func(Tag) bool) (best, count int) {
-	for i := 1; i < len(p.busy)-1; i++ { // without HostAddress and EntryAddress
-		if p.busy[i] || !matches(p.owners[i]) {
+	for i, busy := range p.busy {
+		if busy || !matches(p.owners[i]) || !p.isForTasks(i) {
 			continue
 		}
 		if count++; best == 0 || p.stamps[i] < p.stamps[best] {
@@ -72,16 +84,17 @@ func (p *Pool) Next(owner Tag) (a netip.Addr, clean bool, err error) {
 		best = cmp.Or(allowed, lastResort)
 	}
 	if best == 0 {
-		return a, false, fmt.Errorf("all %d addresses of this agent's subnet %s are in use: run the task on another agent, "+
-			"in a group, which shares one address, or on the host's network: %w", p.Size(), p.subnet, errs.Exhausted)
+		return a, false, fmt.Errorf("all %d addresses of this agent's subnets are in use: run the task on another agent, "+
+			"in a group, which shares one address, or on the host's network: %w", p.Size(), errs.Exhausted)
 	}
-	return nth(p.subnet, best), p.clean[best], nil
+	n := size(p.blocks[0])
+	return nth(p.blocks[best/n], best%n), p.clean[best], nil
 }
 
-// Take marks an address of the subnet as used.
+// Take marks an address of the pool as used.
 func (p *Pool) Take(a netip.Addr) { p.set(a, true) }
 
-// Release makes an address of the subnet free.
+// Release makes an address of the pool free.
 func (p *Pool) Release(a netip.Addr) { p.set(a, false) }
 
 func (p *Pool) set(a netip.Addr, busy bool) {
@@ -94,7 +107,8 @@ func (p *Pool) set(a netip.Addr, busy bool) {
 
 // Free reports whether a is an address for tasks that no task has.
 func (p *Pool) Free(a netip.Addr) bool {
-	return p.subnet.Contains(a) && a != HostAddress(p.subnet) && a != EntryAddress(p.subnet) && !p.busy[p.index(a)]
+	i := p.index(a)
+	return i >= 0 && p.isForTasks(i) && !p.busy[i]
 }
 
 // Swept notes that the flows of all free addresses are deleted.
@@ -104,7 +118,15 @@ func (p *Pool) Swept() {
 	}
 }
 
-// Stamp returns what NewPool needs to know about an address of the subnet.
-func (p *Pool) Stamp(a netip.Addr) (index int, stamp uint64) { return p.index(a), p.stamps[p.index(a)] }
+// Stamp returns what Add needs to know about an address of the pool.
+func (p *Pool) Stamp(a netip.Addr) uint64 { return p.stamps[p.index(a)] }
 
-func (p *Pool) index(a netip.Addr) int { return int(number(a) - number(p.subnet.Addr())) }
+// index returns the position of an address in the pool's lists, or -1.
+func (p *Pool) index(a netip.Addr) int {
+	for i, block := range p.blocks {
+		if block.Contains(a) {
+			return i*size(block) + int(number(a)-number(block.Addr()))
+		}
+	}
+	return -1
+}

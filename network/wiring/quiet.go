@@ -19,7 +19,7 @@ func (t Timeouts) Interval() time.Duration { return min(t.Open, t.HalfClosed) / 
 func (l Layout) Renew(c Connection, left time.Duration, t Timeouts) (prompt Prompt, ok bool) {
 	timeout := map[Phase]time.Duration{Open: t.Open, HalfClosed: t.HalfClosed}[c.Phase]
 	isLocalTask := func(a netip.AddrPort) bool {
-		return l.Subnet.Contains(a.Addr()) && a.Addr() != HostAddress(l.Subnet)
+		return l.Owns(a.Addr()) && a.Addr() != HostAddress(l.Subnet)
 	}
 	toClient := Prompt{From: c.Called, To: c.Client}
 	switch {

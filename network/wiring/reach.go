@@ -44,7 +44,8 @@ func (r *Reach) Next(p *Plan, inUse []netip.Prefix) []netip.Prefix {
 	r.round++
 	known := r.peers
 	r.peers = map[netip.Prefix]pinged{}
-	for _, subnet := range inUse {
+	for _, block := range inUse {
+		subnet := p.subnetOf(block.Addr())
 		if peer, ok := p.peers[subnet]; ok {
 			r.peers[subnet] = pinged{machine: peer.Machine}
 		}

@@ -20,6 +20,9 @@ func (p *Plan) SetUsed(listed routes.Blocks) {
 	for subnet := range p.peers {
 		all = append(all, subnet)
 	}
+	for block := range p.homes {
+		all = append(all, block)
+	}
 	for f := range p.frontends {
 		if f.Kind() == Services {
 			all = append(all, routes.BlockOf(f.Addr))

@@ -6,7 +6,7 @@ import (
 )
 
 // BlockBits is the prefix length of a block, the unit in which a cluster takes addresses of its range into use. An agent's subnet
-// is one block.
+// is one block, and an agent with many tasks gets further ones.
 const BlockBits = 24
 
 // Blocks is a set of IPv4 blocks, as disjoint prefixes. A value never changes, so goroutines may share it.
@@ -44,7 +44,15 @@ func Cover(prefixes []netip.Prefix, bits int) (b Blocks) {
 	return b
 }
 
-// Prefixes returns the blocks as Update.Used has them.
+// BlocksOf is the inverse of Prefixes.
+func BlocksOf(prefixes []*Prefix) (b Blocks) {
+	for _, p := range prefixes {
+		b = append(b, p.Net())
+	}
+	return b
+}
+
+// Prefixes returns the blocks as messages have them.
 func (b Blocks) Prefixes() (all []*Prefix) {
 	for _, p := range b {
 		all = append(all, NewPrefix(p))

@@ -258,7 +258,10 @@ type Peer struct {
 	// The IP address of its machine, in 4 or 16 bytes.
 	Host []byte `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
 	// Its public key for WireGuard, in 32 bytes. Empty if the cluster does not encrypt, or the agent can't.
-	Key           []byte `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Key []byte `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	// The further blocks of an agent with many tasks, each as large as subnet, in the order in which it got them. An Endpoint
+	// lists those that the agent had when the endpoint last changed.
+	Blocks        []*Prefix `protobuf:"bytes,4,rep,name=blocks,proto3" json:"blocks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -310,6 +313,13 @@ func (x *Peer) GetHost() []byte {
 func (x *Peer) GetKey() []byte {
 	if x != nil {
 		return x.Key
+	}
+	return nil
+}
+
+func (x *Peer) GetBlocks() []*Prefix {
+	if x != nil {
+		return x.Blocks
 	}
 	return nil
 }
@@ -1686,11 +1696,12 @@ type Resume struct {
 	Locals []*Local `protobuf:"bytes,2,rep,name=locals,proto3" json:"locals,omitempty"`
 	// The topics in the agent's view.
 	Versions []*Version `protobuf:"bytes,3,rep,name=versions,proto3" json:"versions,omitempty"`
-	// For masters that have lost their registry: the agent's subnet, the services of its endpoints, and
+	// For masters that have lost their registry: the agent's subnet and blocks, the services of its endpoints, and
 	// whether it encrypts.
 	Subnet        *Prefix    `protobuf:"bytes,4,opt,name=subnet,proto3" json:"subnet,omitempty"`
 	Services      []*Service `protobuf:"bytes,5,rep,name=services,proto3" json:"services,omitempty"`
 	Encrypted     bool       `protobuf:"varint,6,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
+	Blocks        []*Prefix  `protobuf:"bytes,7,rep,name=blocks,proto3" json:"blocks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1767,6 +1778,13 @@ func (x *Resume) GetEncrypted() bool {
 	return false
 }
 
+func (x *Resume) GetBlocks() []*Prefix {
+	if x != nil {
+		return x.Blocks
+	}
+	return nil
+}
+
 // Saved is the file in which an agent keeps its view for its next process.
 type Saved struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1833,11 +1851,12 @@ const file_wire_routes_routes_proto_rawDesc = "" +
 	"\bservices\x18\x02 \x01(\v2\x17.mezzo.routes.v1.PrefixR\bservices\x12;\n" +
 	"\n" +
 	"encryption\x18\x03 \x01(\x0e2\x1b.mezzo.routes.v1.EncryptionR\n" +
-	"encryption\"]\n" +
+	"encryption\"\x8e\x01\n" +
 	"\x04Peer\x12/\n" +
 	"\x06subnet\x18\x01 \x01(\v2\x17.mezzo.routes.v1.PrefixR\x06subnet\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\fR\x04host\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\fR\x03key\"\x1a\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key\x12/\n" +
+	"\x06blocks\x18\x04 \x03(\v2\x17.mezzo.routes.v1.PrefixR\x06blocks\"\x1a\n" +
 	"\x06Tunnel\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\"\x8b\x01\n" +
 	"\x05Lease\x12\x19\n" +
@@ -1953,14 +1972,15 @@ const file_wire_routes_routes_proto_rawDesc = "" +
 	"\aProblem\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12\x10\n" +
-	"\x03udp\x18\x03 \x01(\bR\x03udp\"\x8b\x02\n" +
+	"\x03udp\x18\x03 \x01(\bR\x03udp\"\xbc\x02\n" +
 	"\x06Resume\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x06locals\x18\x02 \x03(\v2\x16.mezzo.routes.v1.LocalR\x06locals\x124\n" +
 	"\bversions\x18\x03 \x03(\v2\x18.mezzo.routes.v1.VersionR\bversions\x12/\n" +
 	"\x06subnet\x18\x04 \x01(\v2\x17.mezzo.routes.v1.PrefixR\x06subnet\x124\n" +
 	"\bservices\x18\x05 \x03(\v2\x18.mezzo.routes.v1.ServiceR\bservices\x12\x1c\n" +
-	"\tencrypted\x18\x06 \x01(\bR\tencrypted\"d\n" +
+	"\tencrypted\x18\x06 \x01(\bR\tencrypted\x12/\n" +
+	"\x06blocks\x18\a \x03(\v2\x17.mezzo.routes.v1.PrefixR\x06blocks\"d\n" +
 	"\x05Saved\x12+\n" +
 	"\x04view\x18\x01 \x01(\v2\x17.mezzo.routes.v1.UpdateR\x04view\x12.\n" +
 	"\x06locals\x18\x02 \x03(\v2\x16.mezzo.routes.v1.LocalR\x06locals*=\n" +
@@ -2016,38 +2036,40 @@ var file_wire_routes_routes_proto_depIdxs = []int32{
 	2,  // 1: mezzo.routes.v1.Plan.services:type_name -> mezzo.routes.v1.Prefix
 	0,  // 2: mezzo.routes.v1.Plan.encryption:type_name -> mezzo.routes.v1.Encryption
 	2,  // 3: mezzo.routes.v1.Peer.subnet:type_name -> mezzo.routes.v1.Prefix
-	4,  // 4: mezzo.routes.v1.Lease.peer:type_name -> mezzo.routes.v1.Peer
-	8,  // 5: mezzo.routes.v1.Endpoint.owner:type_name -> mezzo.routes.v1.Owner
-	7,  // 6: mezzo.routes.v1.Endpoint.networks:type_name -> mezzo.routes.v1.Membership
-	9,  // 7: mezzo.routes.v1.Endpoint.published:type_name -> mezzo.routes.v1.Published
-	10, // 8: mezzo.routes.v1.Endpoint.ports:type_name -> mezzo.routes.v1.NamedPort
-	4,  // 9: mezzo.routes.v1.Endpoint.peer:type_name -> mezzo.routes.v1.Peer
-	7,  // 10: mezzo.routes.v1.Service.networks:type_name -> mezzo.routes.v1.Membership
-	1,  // 11: mezzo.routes.v1.Topic.kind:type_name -> mezzo.routes.v1.Topic.Kind
-	13, // 12: mezzo.routes.v1.Version.topic:type_name -> mezzo.routes.v1.Topic
-	14, // 13: mezzo.routes.v1.Part.version:type_name -> mezzo.routes.v1.Version
-	11, // 14: mezzo.routes.v1.Part.endpoints:type_name -> mezzo.routes.v1.Endpoint
-	12, // 15: mezzo.routes.v1.Part.services:type_name -> mezzo.routes.v1.Service
-	4,  // 16: mezzo.routes.v1.Part.peers:type_name -> mezzo.routes.v1.Peer
-	3,  // 17: mezzo.routes.v1.Update.plan:type_name -> mezzo.routes.v1.Plan
-	4,  // 18: mezzo.routes.v1.Update.self:type_name -> mezzo.routes.v1.Peer
-	2,  // 19: mezzo.routes.v1.Update.used:type_name -> mezzo.routes.v1.Prefix
-	8,  // 20: mezzo.routes.v1.Local.owner:type_name -> mezzo.routes.v1.Owner
-	17, // 21: mezzo.routes.v1.Report.locals:type_name -> mezzo.routes.v1.Local
-	19, // 22: mezzo.routes.v1.Report.problems:type_name -> mezzo.routes.v1.Problems
-	21, // 23: mezzo.routes.v1.Problems.problems:type_name -> mezzo.routes.v1.Problem
-	20, // 24: mezzo.routes.v1.Problems.closed:type_name -> mezzo.routes.v1.PortRange
-	17, // 25: mezzo.routes.v1.Resume.locals:type_name -> mezzo.routes.v1.Local
-	14, // 26: mezzo.routes.v1.Resume.versions:type_name -> mezzo.routes.v1.Version
-	2,  // 27: mezzo.routes.v1.Resume.subnet:type_name -> mezzo.routes.v1.Prefix
-	12, // 28: mezzo.routes.v1.Resume.services:type_name -> mezzo.routes.v1.Service
-	16, // 29: mezzo.routes.v1.Saved.view:type_name -> mezzo.routes.v1.Update
-	17, // 30: mezzo.routes.v1.Saved.locals:type_name -> mezzo.routes.v1.Local
-	31, // [31:31] is the sub-list for method output_type
-	31, // [31:31] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	2,  // 4: mezzo.routes.v1.Peer.blocks:type_name -> mezzo.routes.v1.Prefix
+	4,  // 5: mezzo.routes.v1.Lease.peer:type_name -> mezzo.routes.v1.Peer
+	8,  // 6: mezzo.routes.v1.Endpoint.owner:type_name -> mezzo.routes.v1.Owner
+	7,  // 7: mezzo.routes.v1.Endpoint.networks:type_name -> mezzo.routes.v1.Membership
+	9,  // 8: mezzo.routes.v1.Endpoint.published:type_name -> mezzo.routes.v1.Published
+	10, // 9: mezzo.routes.v1.Endpoint.ports:type_name -> mezzo.routes.v1.NamedPort
+	4,  // 10: mezzo.routes.v1.Endpoint.peer:type_name -> mezzo.routes.v1.Peer
+	7,  // 11: mezzo.routes.v1.Service.networks:type_name -> mezzo.routes.v1.Membership
+	1,  // 12: mezzo.routes.v1.Topic.kind:type_name -> mezzo.routes.v1.Topic.Kind
+	13, // 13: mezzo.routes.v1.Version.topic:type_name -> mezzo.routes.v1.Topic
+	14, // 14: mezzo.routes.v1.Part.version:type_name -> mezzo.routes.v1.Version
+	11, // 15: mezzo.routes.v1.Part.endpoints:type_name -> mezzo.routes.v1.Endpoint
+	12, // 16: mezzo.routes.v1.Part.services:type_name -> mezzo.routes.v1.Service
+	4,  // 17: mezzo.routes.v1.Part.peers:type_name -> mezzo.routes.v1.Peer
+	3,  // 18: mezzo.routes.v1.Update.plan:type_name -> mezzo.routes.v1.Plan
+	4,  // 19: mezzo.routes.v1.Update.self:type_name -> mezzo.routes.v1.Peer
+	2,  // 20: mezzo.routes.v1.Update.used:type_name -> mezzo.routes.v1.Prefix
+	8,  // 21: mezzo.routes.v1.Local.owner:type_name -> mezzo.routes.v1.Owner
+	17, // 22: mezzo.routes.v1.Report.locals:type_name -> mezzo.routes.v1.Local
+	19, // 23: mezzo.routes.v1.Report.problems:type_name -> mezzo.routes.v1.Problems
+	21, // 24: mezzo.routes.v1.Problems.problems:type_name -> mezzo.routes.v1.Problem
+	20, // 25: mezzo.routes.v1.Problems.closed:type_name -> mezzo.routes.v1.PortRange
+	17, // 26: mezzo.routes.v1.Resume.locals:type_name -> mezzo.routes.v1.Local
+	14, // 27: mezzo.routes.v1.Resume.versions:type_name -> mezzo.routes.v1.Version
+	2,  // 28: mezzo.routes.v1.Resume.subnet:type_name -> mezzo.routes.v1.Prefix
+	12, // 29: mezzo.routes.v1.Resume.services:type_name -> mezzo.routes.v1.Service
+	2,  // 30: mezzo.routes.v1.Resume.blocks:type_name -> mezzo.routes.v1.Prefix
+	16, // 31: mezzo.routes.v1.Saved.view:type_name -> mezzo.routes.v1.Update
+	17, // 32: mezzo.routes.v1.Saved.locals:type_name -> mezzo.routes.v1.Local
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_wire_routes_routes_proto_init() }
