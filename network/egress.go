@@ -11,7 +11,7 @@ import (
 
 // Limits say what tasks may reach outside the cluster network.
 type Limits struct {
-	// Rules returns the current rules for the tasks of a principal in a role. The network asks when a task connects, and again
+	// Rules returns the current rules for the tasks of a principal in a role. The network asks for a task when it connects, and for all
 	// in each period. If Rules is nil, tasks reach everything.
 	Rules func(role, principal string) reach.Rules
 	// AgentPort is the TCP port of the agent's API, which all tasks reach.
@@ -39,14 +39,28 @@ func (n *Network) restrict(k *kernel) {
 	}
 	e := datapath.Egress{APIs: n.apis()}
 	for tenant, tasks := range byTenant {
-		rules := reach.Rules{Open: true}
-		if n.limits.Rules != nil && tenant != trialTenant {
-			role, principal := request.SplitTenant(tenant)
-			rules = n.limits.Rules(role, principal)
-		}
-		e.Tenants = append(e.Tenants, datapath.Reach{Tasks: tasks, Rules: rules})
+		e.Tenants = append(e.Tenants, datapath.Reach{Tasks: tasks, Rules: n.rulesOf(tenant)})
 	}
-	if err := k.host.SetEgress(e); err != nil && !k.reload {
+	n.noteEgress(k, k.host.SetEgress(e))
+}
+
+// restrictNew is restrict for one endpoint that has just got its address.
+func (n *Network) restrictNew(a *Attachment) {
+	if !a.Confined {
+		n.noteEgress(n.kernel, n.kernel.host.AddEgress(a.Address, n.rulesOf(a.Tenant)))
+	}
+}
+
+func (n *Network) rulesOf(tenant string) reach.Rules {
+	if n.limits.Rules == nil || tenant == trialTenant {
+		return reach.Rules{Open: true}
+	}
+	return n.limits.Rules(request.SplitTenant(tenant))
+}
+
+// noteEgress makes the next commit reload everything if a change of the rules has failed.
+func (n *Network) noteEgress(k *kernel, err error) {
+	if err != nil && !k.reload {
 		n.log.Warn("a change of what tasks may reach failed; building the cluster network again", "err", err)
 		k.reload = true
 	}

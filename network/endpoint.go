@@ -138,10 +138,10 @@ func (n *Network) connect(e Endpoint) (*Attachment, error) {
 	a := &Attachment{Endpoint: e, Address: address, Gateway: n.place.Gateway, Borrowed: n.kernel.addresses.isForeign(address, owner)}
 	n.endpoints[e.ID] = a
 	n.names.add(a)
-	n.names.saveClients()
+	n.names.saveClient(a)
 	n.plan.SetLocal(address, a.member())
 	n.ports.add(a)
-	n.restrict(n.kernel)
+	n.restrictNew(a)
 	if err := n.ports.bindMapped(n.plan, a); err != nil {
 		return a, err
 	}
@@ -183,11 +183,12 @@ func (n *Network) reserveForUDP(id string) (*os.File, error) {
 // Disconnect removes an endpoint's device and ports, and frees its address. It does nothing for an unknown ID, and
 // works even if the namespace is gone. It takes some 30 ms, but delays no other call. After an error, call it again.
 func (n *Network) Disconnect(id string) error {
-	a := n.withdraw(id)
+	a, device := n.withdraw(id)
 	if a == nil {
 		return nil
 	}
-	if err := datapath.Detach(a.Address); err != nil {
+	wasSilent, err := datapath.DetachTask(a.Address, device)
+	if err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -198,31 +199,32 @@ func (n *Network) Disconnect(id string) error {
 	delete(n.endpoints, id)
 	delete(n.leaving, id)
 	if n.plan != nil && n.owns(a.Address) {
-		n.plan.SetLocal(a.Address, nil)
+		n.plan.RemoveLocal(a.Address, wasSilent)
 	}
 	if n.kernel != nil {
 		n.kernel.addresses.release(a.Address)
-		n.restrict(n.kernel)
+		n.noteEgress(n.kernel, n.kernel.host.RemoveEgress(a.Address))
 		_ = n.commit() // it is reported and tried again, and the device is gone anyway
 	}
 	n.problems.set("discard", n.discardIfUnused())
 	return nil
 }
 
-// withdraw ends an endpoint's ports, its use of the name server, and the repair of its device.
-func (n *Network) withdraw(id string) *Attachment {
+// withdraw ends an endpoint's ports, its use of the name server, and the repair of its device. device is the result of
+// datapath.Host.Forget.
+func (n *Network) withdraw(id string) (a *Attachment, device int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	a := n.endpoints[id]
+	a = n.endpoints[id]
 	if a != nil {
 		n.names.remove(a)
 		n.ports.remove(n.plan, a)
 		n.leaving[id] = true
 	}
 	if a != nil && n.kernel != nil {
-		n.kernel.host.Forget(a.Address)
+		device = n.kernel.host.Forget(a.Address)
 	}
-	return a
+	return a, device
 }
 
 // Recover takes over the endpoints that were connected before the agent restarted, and deletes the devices of

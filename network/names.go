@@ -33,6 +33,9 @@ type names struct {
 	files         standby.Files // what the standby and the agent's next process need
 	standbyWanted chan struct{} // has a value once a task or an older standby exists
 
+	// appendable is the number of clients that saveClient may still add to the file. The Network's lock guards it.
+	appendable int
+
 	// clientsMu guards what queries read.
 	clientsMu sync.RWMutex
 	clients   map[netip.Addr]*Attachment
@@ -118,6 +121,16 @@ func (s *names) saveMasters() {
 	}
 }
 
+// saveClient is saveClients after one new client. It mostly adds only that one, so that its cost does not grow with their number.
+func (s *names) saveClient(a *Attachment) {
+	if s.appendable == 0 || s.files.AddClient(a.client()) != nil {
+		s.saveClients()
+		return
+	}
+	s.appendable--
+	wake(s.standbyWanted)
+}
+
 // saveClients passes the clients on to the standby, and requests its start. The caller holds the Network's lock.
 func (s *names) saveClients() {
 	clients := map[netip.Addr]zone.Client{}
@@ -126,10 +139,12 @@ func (s *names) saveClients() {
 		clients[address] = a.client()
 	}
 	s.clientsMu.RUnlock()
+	s.appendable = len(clients)
 	if len(clients) == 0 {
 		return
 	}
 	if err := s.files.SaveClients(clients); err != nil {
+		s.appendable = 0
 		s.log.Warn("can't save the tasks for the standby name server; their names will need the agent", "err", err)
 	}
 	wake(s.standbyWanted)

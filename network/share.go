@@ -34,6 +34,10 @@ func (n *Network) keepSharing(ctx context.Context) {
 	for took := time.Duration(0); rest(ctx, max(cadence.Next(n.round()), took)); {
 		began, before := time.Now(), full
 		flows, size := datapath.FlowTable()
+		if flows > size/2 {
+			n.enlargeFlowTable()
+			_, size = datapath.FlowTable()
+		}
 		size = cmp.Or(n.cfg.MaxFlows, size)
 		full = nil
 		var counts *wiring.FlowCounts
@@ -53,6 +57,16 @@ func (n *Network) keepSharing(ctx context.Context) {
 			n.setFull(full, sweep)
 		}
 		took = time.Since(began)
+	}
+}
+
+// enlargeFlowTable makes the table of flows larger if the tasks need that. If it can't, accounts share the table as it is.
+func (n *Network) enlargeFlowTable() {
+	n.mu.Lock()
+	tasks := len(n.endpoints)
+	n.mu.Unlock()
+	if err := datapath.EnlargeFlowTable(tasks); err != nil {
+		n.log.Debug("can't enlarge the table of tracked connections", "err", err)
 	}
 }
 

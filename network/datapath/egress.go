@@ -48,19 +48,25 @@ type Reach struct {
 type egress struct {
 	profiles map[string]reach.Rules // by a hash of the rules, which ends the names of their chains
 	tasks    map[netip.Addr]string  // each task's key of profiles
+	users    map[string]int         // the number of tasks that have each key of profiles
 	apis     map[netip.AddrPort]bool
 }
 
+func profileName(rules reach.Rules) string {
+	hash := sha256.New()
+	fmt.Fprintln(hash, rules.Open, rules.NFS)
+	for _, rule := range rules.List {
+		fmt.Fprintln(hash, rule.Host, rule.Range, rule.Port, rule.Allow)
+	}
+	return fmt.Sprintf("%x", hash.Sum(nil)[:10])
+}
+
 func newEgress(e Egress) egress {
-	out := egress{map[string]reach.Rules{}, map[netip.Addr]string{}, map[netip.AddrPort]bool{}}
+	out := egress{map[string]reach.Rules{}, map[netip.Addr]string{}, map[string]int{}, map[netip.AddrPort]bool{}}
 	for _, t := range e.Tenants {
-		hash := sha256.New()
-		fmt.Fprintln(hash, t.Rules.Open, t.Rules.NFS)
-		for _, rule := range t.Rules.List {
-			fmt.Fprintln(hash, rule.Host, rule.Range, rule.Port, rule.Allow)
-		}
-		name := fmt.Sprintf("%x", hash.Sum(nil)[:10])
+		name := profileName(t.Rules)
 		out.profiles[name] = t.Rules
+		out.users[name] += len(t.Tasks)
 		for _, task := range t.Tasks {
 			out.tasks[task] = name
 		}
@@ -79,6 +85,43 @@ func (h *Host) SetEgress(e Egress) error {
 		return nil
 	}
 	return h.netfilter.commit(h.egress.since(old))
+}
+
+// AddEgress is like SetEgress, but adds one task that the setting lacks. Call it only after SetEgress and Load.
+func (h *Host) AddEgress(task netip.Addr, rules reach.Rules) error {
+	name := profileName(rules)
+	before := h.egress.only(task, name)
+	h.egress.profiles[name] = rules
+	h.egress.tasks[task] = name
+	h.egress.users[name]++
+	return h.netfilter.commit(h.egress.only(task, name).since(before))
+}
+
+// RemoveEgress is the inverse of AddEgress. It does nothing for a task that the setting lacks.
+func (h *Host) RemoveEgress(task netip.Addr) error {
+	name, exists := h.egress.tasks[task]
+	if !exists {
+		return nil
+	}
+	before := h.egress.only(task, name)
+	delete(h.egress.tasks, task)
+	h.egress.users[name]--
+	if h.egress.users[name] == 0 {
+		delete(h.egress.users, name)
+		delete(h.egress.profiles, name)
+	}
+	return h.netfilter.commit(h.egress.only(task, name).since(before))
+}
+
+// only returns a copy of what e has of one task and one profile.
+func (e egress) only(task netip.Addr, profile string) (part egress) {
+	if rules, exists := e.profiles[profile]; exists {
+		part.profiles = map[string]reach.Rules{profile: rules}
+	}
+	if name, exists := e.tasks[task]; exists {
+		part.tasks = map[netip.Addr]string{task: name}
+	}
+	return part
 }
 
 // calledPort is the destination port before NAT.

@@ -2,10 +2,7 @@ package datapath
 
 import (
 	"cmp"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/google/nftables/expr"
@@ -26,17 +23,6 @@ const (
 	// queriesPerSecond limits the UDP queries of one account's tasks to the name server, whose socket they would otherwise fill.
 	queriesPerSecond, queryBurst = 5000, 2000
 )
-
-// FlowTable returns the number of flows that the kernel tracks for this network namespace, and the size of its table. Both
-// are 0 if they are unknown.
-func FlowTable() (flows, size int) {
-	read := func(name string) int {
-		text, _ := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_" + name)
-		n, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-		return n
-	}
-	return read("count"), read("max")
-}
 
 // exceeds matches the packets beyond a rate, for the account of the local task at an address. It leaves the account's
 // number in the packet's priority, because the nft program can't print a key that comes straight from a map.

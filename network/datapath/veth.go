@@ -28,6 +28,7 @@ type task struct {
 	namespace string // its path
 	mtu       int    // that of both ends; it outlasts a change of Config.MTU
 	index     int    // of the host's end, as last seen; 0 if there was none
+	first     int    // the index of the host's end that Attach has created; 0 for a task of an earlier agent
 }
 
 // Adopt adds a task of an earlier agent to the plan. Call it before Load.
@@ -43,8 +44,15 @@ func (h *Host) Adopt(path string, a netip.Addr) {
 	})
 }
 
-// Forget removes a task from the plan. Call it before Detach, or Repair would create the task's device again.
-func (h *Host) Forget(a netip.Addr) { delete(h.tasks, a) }
+// Forget removes a task from the plan. Call it before Detach, or Repair would create the task's device again. It returns
+// the index of the device with which the task has begun, or 0 if that is unknown.
+func (h *Host) Forget(a netip.Addr) (firstDevice int) {
+	if t := h.tasks[a]; t != nil {
+		firstDevice = t.first
+	}
+	delete(h.tasks, a)
+	return firstDevice
+}
 
 // compareTasks compares the host's ends of the veth pairs, and notes their indexes.
 func (h *Host) compareTasks() (all []difference, _ error) {
@@ -52,11 +60,18 @@ func (h *Host) compareTasks() (all []difference, _ error) {
 	if err != nil {
 		return nil, err
 	}
+	byName := make(map[string]netlink.Link, len(links))
+	for _, link := range links {
+		byName[link.Attrs().Name] = link
+	}
 	for a, t := range h.tasks {
 		plan := device{name: wiring.Device(a), mtu: t.mtu, mac: mac(macOfHostEnd, a), ofTask: true}
-		link := findDevice(links, plan.name, func(l *netlink.LinkAttrs) bool {
-			return l.Index == t.index || l.ParentIndex != 0 && l.NetNsID >= 0 && slices.Equal(l.HardwareAddr, plan.mac)
-		})
+		link := byName[plan.name]
+		if link == nil {
+			link = findDevice(links, plan.name, func(l *netlink.LinkAttrs) bool {
+				return l.Index == t.index || l.ParentIndex != 0 && l.NetNsID >= 0 && slices.Equal(l.HardwareAddr, plan.mac)
+			})
+		}
 		t.index = 0
 		switch {
 		case link != nil:
@@ -79,8 +94,11 @@ func isNamespace(path string) bool {
 //
 // Errors: errs.Unsupported, errs.Forbidden.
 func (h *Host) Attach(path string, a netip.Addr) error {
-	h.tasks[a] = &task{namespace: path, mtu: h.cfg.MTU}
-	return h.createPair(a, h.tasks[a])
+	t := &task{namespace: path, mtu: h.cfg.MTU}
+	h.tasks[a] = t
+	err := h.createPair(a, t)
+	t.first = t.index
+	return err
 }
 
 func (h *Host) createPair(a netip.Addr, t *task) error {
@@ -114,11 +132,19 @@ func (h *Host) createPair(a netip.Addr, t *task) error {
 	if err != nil {
 		return fmt.Errorf("configure %s: %w", attrs.Name, err)
 	}
+	err = setns.Network(path, func() error {
+		// The table drops IPv6. Its start would only take entries of the neighbour table, which all namespaces share.
+		_ = switchOn("ipv6/conf/" + taskDevice + "/disable_ipv6") // the kernel may lack IPv6
+		// The task's device may carry packets for a loopback address. The table lets none pass but those of dockerResolver.
+		return switchOn("ipv4/conf/" + taskDevice + "/route_localnet")
+	})
+	if err != nil {
+		return err
+	}
 	if err := h.configureInside(ns, a); err != nil {
 		return fmt.Errorf("configure the task's %s: %w", taskDevice, err)
 	}
-	// The task's device may carry packets for a loopback address. The table lets none pass but those of dockerResolver.
-	return setns.Network(path, func() error { return switchOn("ipv4/conf/" + taskDevice + "/route_localnet") })
+	return nil
 }
 
 func (h *Host) configureInside(ns netns.NsHandle, a netip.Addr) error {
@@ -148,18 +174,35 @@ func (h *Host) configureInside(ns netns.NsHandle, a netip.Addr) error {
 // 30 ms, and may run concurrently with anything else.
 func Detach(a netip.Addr) error { return deleteDevice(wiring.Device(a)) }
 
+// DetachTask is like Detach. It also reports whether the task is known to have neither sent nor received a packet. firstDevice is the
+// result of Forget: a device that a repair has created has not counted the earlier packets.
+func DetachTask(a netip.Addr, firstDevice int) (wasSilent bool, err error) {
+	link, err := takeDevice(wiring.Device(a))
+	if link == nil || link.Attrs().Index != firstDevice {
+		return false, err
+	}
+	counts := link.Attrs().Statistics
+	return counts != nil && counts.RxPackets+counts.TxPackets+counts.RxDropped+counts.TxDropped == 0, err
+}
+
 func deleteDevice(name string) error {
+	_, err := takeDevice(name)
+	return err
+}
+
+// takeDevice deletes a device, and returns its last state, or nil if it does not exist.
+func takeDevice(name string) (netlink.Link, error) {
 	link, err := netlink.LinkByName(name)
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
-		return nil
+		return nil, nil
 	}
 	if err == nil {
 		err = ignoreMissing(netlink.LinkDel(link))
 	}
 	if err != nil {
-		return fmt.Errorf("delete the device %s: %w", name, err)
+		return nil, fmt.Errorf("delete the device %s: %w", name, err)
 	}
-	return nil
+	return link, nil
 }
 
 // Attached returns the addresses of all tasks that have a veth pair.

@@ -47,6 +47,16 @@ func (p *Plan) SetLocal(a netip.Addr, m *Member) {
 	}
 }
 
+// RemoveLocal removes a task of this agent. If the task has neither sent nor received a packet, it can have no connection, so its end
+// is no reason to read the machine's flows.
+func (p *Plan) RemoveLocal(a netip.Addr, wasSilent bool) {
+	wasDoubted := p.doubts[single(a)] > 0
+	p.SetLocal(a, nil)
+	if wasSilent && !wasDoubted {
+		delete(p.doubts, single(a))
+	}
+}
+
 func (p *Plan) setTask(a netip.Addr, m *Member, local bool) {
 	var next *class
 	if m != nil {

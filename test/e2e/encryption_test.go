@@ -27,7 +27,7 @@ func TestWireGuard(t *testing.T) {
 	if err := s.node.Push(t.Context(), program, installDir+"/network.test"); err != nil {
 		t.Fatal(err)
 	}
-	const tests = "^Test(Encrypted.*|NoPacketPassesTheTunnel|WhoReachesWhat|EndedTaskResets|RebootResets|TunnelProblems|Stale.*Routes)$"
+	const tests = "^Test(Encrypted.*|NoPacketPassesTheTunnel|WhoReachesWhat|FurtherBlocks|EndedTaskResets|RebootResets|TunnelProblems|Stale.*Routes)$"
 	r, err := s.node.Run(t.Context(), installDir+"/network.test", "-encrypted", "-test.v", "-test.timeout=20m", "-test.run="+tests)
 	if output := fmt.Sprintf("%s%s", r.Stdout, r.Stderr); err != nil || r.Code != 0 || strings.Contains(output, "--- SKIP") {
 		t.Errorf("exit code %d, %v:\n%s", r.Code, err, output)

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io"
@@ -24,7 +25,7 @@ type Files string
 
 const (
 	viewFile    = "view"    // a routes.Saved
-	clientsFile = "clients" // JSON
+	clientsFile = "clients" // JSON objects, of which the later ones add to the earlier
 	mastersFile = "masters" // JSON
 	lockFile    = "lock"    // empty; the standby has a lock on it
 )
@@ -74,12 +75,35 @@ func (f Files) SaveClients(clients map[netip.Addr]zone.Client) error {
 	return nil
 }
 
+// AddClient adds a task to those of SaveClients, in place of an earlier one with its address. After an error, the caller must call
+// SaveClients.
+func (f Files) AddClient(c zone.Client) error {
+	file, err := os.OpenFile(f.path(clientsFile), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(json.NewEncoder(file).Encode(map[netip.Addr]zone.Client{c.Address: c}), file.Close())
+}
+
 // Clients returns what was saved last, or nil.
 func (f Files) Clients() (clients map[netip.Addr]zone.Client) {
-	if data, err := os.ReadFile(f.path(clientsFile)); err != nil || json.Unmarshal(data, &clients) != nil {
+	if data, err := os.ReadFile(f.path(clientsFile)); err != nil || decodeClients(data, &clients) != nil {
 		return nil
 	}
 	return clients
+}
+
+// decodeClients ignores an addition that is incomplete, because its task has not started.
+func decodeClients(data []byte, clients *map[netip.Addr]zone.Client) error {
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	err := decoder.Decode(clients)
+	for err == nil {
+		err = decoder.Decode(clients)
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return nil
+		}
+	}
+	return err
 }
 
 // SaveMasters saves the masters' addresses.
@@ -116,7 +140,7 @@ func load(dir int) (k knowledge, err error) {
 	clients, clientsErr := read(clientsFile)
 	encoded, viewErr := read(viewFile)
 	saved, v := &routes.Saved{}, view.New()
-	err = errors.Join(clientsErr, viewErr, json.Unmarshal(clients, &k.clients), proto.Unmarshal(encoded, saved))
+	err = errors.Join(clientsErr, viewErr, decodeClients(clients, &k.clients), proto.Unmarshal(encoded, saved))
 	if err != nil {
 		return k, err
 	}
