@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -22,6 +23,9 @@ import (
 // MaxContainers is how many containers share a shim at most. They all end if it is killed.
 const MaxContainers = 32
 
+// ownPrefix begins the name of a group that only one container may join.
+const ownPrefix = "own-"
+
 // Groups assigns containers to shims. A group is the containers of one shim. Its state is all in files (see package bootstrap), so it
 // survives the agent.
 //
@@ -31,11 +35,13 @@ const MaxContainers = 32
 // Concurrency: safe. Only one process may use a directory.
 type Groups struct {
 	dir, program string
+	shortcut     string // the path of that script; empty if there is none
 
 	// call is callShim, except in tests.
 	call func(group string) answer
 
-	mu sync.Mutex // held while members are added or removed
+	mu     sync.Mutex // held while members are added or removed; guards latest
+	latest string     // the result of the latest findVacancy that had one
 
 	// See watch.go. The keys of the maps are the directories of groups.
 	watchMu sync.Mutex                  // guards the maps
@@ -61,13 +67,13 @@ func NewGroups(dir, program string) (*Groups, error) {
 	return g, nil
 }
 
-// Runtime returns the name of the shim for containerd.
-func (g *Groups) Runtime() string { return filepath.Join(g.dir, bootstrap.Program) }
+// bootstrapPath returns the name under which the program is the bootstrap.
+func (g *Groups) bootstrapPath() string { return filepath.Join(g.dir, bootstrap.Program) }
 
-// link points g.Runtime to the program. containerd 2.x forgets a running container if that path is missing when it starts. So the link
+// link points g.bootstrapPath to the program. containerd 2.x forgets a running container if that path is missing when it starts. So the link
 // is replaced atomically, and also serves the containers of an earlier release, whose program may be gone.
 func (g *Groups) link() error {
-	if to, _ := os.Readlink(g.Runtime()); to == g.program {
+	if to, _ := os.Readlink(g.bootstrapPath()); to == g.program {
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(g.dir), 0o711); err != nil {
@@ -76,12 +82,12 @@ func (g *Groups) link() error {
 	if err := os.MkdirAll(g.dir, 0o700); err != nil {
 		return err
 	}
-	next := g.Runtime() + ".next"
+	next := g.bootstrapPath() + ".next"
 	_ = os.Remove(next) // if it stays, Symlink fails
 	if err := os.Symlink(g.program, next); err != nil {
 		return err
 	}
-	return os.Rename(next, g.Runtime())
+	return os.Rename(next, g.bootstrapPath())
 }
 
 // Join assigns a container to a shim. It shares that only with containers of the same tenant, and of the same file of the program: after
@@ -95,36 +101,64 @@ func (g *Groups) Join(ctx context.Context, id ids.ContainerID, tenant string) er
 }
 
 func (g *Groups) join(ctx context.Context, id ids.ContainerID, tenant string) error {
-	prefix, unfit := "own-", map[string]bool{}
-	if tenant != "" {
-		var st syscall.Stat_t
-		if err := syscall.Stat(g.program, &st); err != nil {
-			return &fs.PathError{Op: "stat", Path: g.program, Err: err}
-		}
-		sum := sha256.Sum256(fmt.Appendln(nil, st.Dev, st.Ino, st.Mtim.Nano(), tenant))
-		prefix = hex.EncodeToString(sum[:16]) + "-" // too long for a tenant to find a name that collides
-		// Ping without the lock, so that one tenant's shim delays no other tenant.
-		for _, group := range g.groups(prefix) {
-			unfit[group] = len(membersOf(group)) >= MaxContainers || !g.answers(ctx, group)
-		}
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if err := errors.Join(g.link(), g.leave(id)); err != nil {
+	if err := g.locked(func() error { return errors.Join(g.link(), g.leave(id)) }); err != nil {
 		return err
 	}
-	if tenant != "" {
-		for _, group := range g.groups(prefix) { // A group that another launch has created meanwhile needs no ping.
-			if !unfit[group] && addMember(group, id) == nil {
-				return nil
+	if tenant == "" {
+		return g.locked(func() error { return g.joinNew(ownPrefix, id) })
+	}
+	var st syscall.Stat_t
+	if err := syscall.Stat(g.program, &st); err != nil {
+		return &fs.PathError{Op: "stat", Path: g.program, Err: err}
+	}
+	sum := sha256.Sum256(fmt.Appendln(nil, st.Dev, st.Ino, st.Mtim.Nano(), tenant))
+	prefix := hex.EncodeToString(sum[:16]) + "-" // too long for a tenant to find a name that collides
+	for tried := map[string]bool{}; ; {
+		var group string
+		err := g.locked(func() error {
+			if group = g.findVacancy(prefix, tried); group == "" {
+				return g.joinNew(prefix, id)
 			}
+			return nil
+		})
+		if group == "" {
+			return err
+		}
+		tried[group] = true
+		p := g.ping(group) // without the lock, so that one tenant's shim delays no other tenant
+		if p.answered(ctx) && g.locked(func() error { return addMember(group, id, p.pid != 0) }) == nil {
+			return nil
 		}
 	}
+}
+
+func (g *Groups) locked(change func() error) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return change()
+}
+
+// findVacancy returns a group that is not full, whose name begins with prefix, and that is not in tried. It returns "" if there is
+// none. The group that had the last vacancy comes first, so a launch rarely reads the members of other groups. The caller holds g.mu.
+func (g *Groups) findVacancy(prefix string, tried map[string]bool) string {
+	groups := g.groups(prefix) // sorted
+	first, _ := slices.BinarySearch(groups, g.latest)
+	for _, group := range slices.Concat(groups[first:], groups[:first]) {
+		if !tried[group] && len(membersOf(group)) < MaxContainers {
+			g.latest = group
+			return group
+		}
+	}
+	return ""
+}
+
+// joinNew adds a container to a new group, whose name begins with prefix. The caller holds g.mu.
+func (g *Groups) joinNew(prefix string, id ids.ContainerID) error {
 	group := filepath.Join(g.dir, prefix+rand.Text()[:12])
 	if err := os.Mkdir(group, 0o700); err != nil {
 		return err
 	}
-	return addMember(group, id)
+	return addMember(group, id, false /* shimRuns */)
 }
 
 // groups returns the directories of the groups whose names begin with prefix.
@@ -140,8 +174,9 @@ func (g *Groups) groups(prefix string) (all []string) {
 
 var errFull = errors.New("the shim is full")
 
-// addMember adds a container to a group. It fails if that is full, or if its shim has just removed it.
-func addMember(group string, id ids.ContainerID) error {
+// addMember adds a container to a group. It fails if that is full, or if its shim has just removed it. shimRuns lets the
+// shortcut start the container. That stays true, because a shim does not exit while its group has a member.
+func addMember(group string, id ids.ContainerID, shimRuns bool) error {
 	members, err := os.ReadDir(group)
 	if err != nil {
 		return err
@@ -149,7 +184,11 @@ func addMember(group string, id ids.ContainerID) error {
 	if len(members) >= MaxContainers {
 		return errFull
 	}
-	return os.WriteFile(filepath.Join(group, string(id)), nil, 0o600)
+	var address []byte
+	if shimRuns {
+		address = []byte(bootstrap.Address(group) + "\n")
+	}
+	return os.WriteFile(filepath.Join(group, string(id)), address, 0o600)
 }
 
 // Members returns the containers that have joined and not left.

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	taskapi "github.com/containerd/containerd/api/runtime/task/v2"
 	"github.com/containerd/ttrpc"
@@ -31,12 +30,8 @@ func init() {
 	}
 }
 
-const (
-	// linger is how long a shim without running containers waits for the next one. A series of short tasks then needs only one shim.
-	linger = 2 * time.Second
-	// gcPercent keeps the heap near 2 MB. Go's default would let it grow to 4 MB before each collection.
-	gcPercent = 50
-)
+// gcPercent keeps the heap near 2 MB. Go's default would let it grow to 4 MB before each collection.
+const gcPercent = 50
 
 // serve is the main function of a shim. It returns when its group has no more containers.
 func serve(group string) error {
@@ -56,33 +51,16 @@ func serve(group string) error {
 	if err != nil {
 		return err
 	}
-	server, err := ttrpc.NewServer(ttrpc.WithServerHandshaker(ttrpc.UnixSocketRequireSameUser()))
+	h := &host{children: children, null: null, env: runtimeEnvironment(os.Environ()), group: group, released: make(chan struct{}, 1)}
+	server, err := ttrpc.NewServer(ttrpc.WithServerHandshaker(h))
 	if err != nil {
 		return err
 	}
-	s := &service{
-		host:       &host{children: children, null: null, env: runtimeEnvironment(os.Environ()), group: group},
-		containers: map[string]*container{}, changed: make(chan struct{}, 1),
-	}
+	s := &service{host: h, containers: map[string]*container{}, changed: make(chan struct{}, 1)}
 	taskapi.RegisterTTRPCTaskService(server, s)
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(context.Background(), listener) }()
-	for settled := time.NewTimer(linger); ; {
-		select {
-		case err := <-failed:
-			return err
-		case <-s.changed:
-			settled.Reset(linger)
-		case <-settled.C:
-			if s.anyRuns() {
-				debug.FreeOSMemory() // the shim now sleeps until a container writes or exits
-			} else if s.host.streams.Load() == 0 && removeGroup(group) {
-				return nil
-			} else {
-				settled.Reset(linger) // the agent still has a container here, or a client has output to read
-			}
-		}
-	}
+	return s.awaitEnd(failed)
 }
 
 // openNull opens /dev/null on a read-only mount of its own. Reads and writes work as usual, but nobody can change the file's mode or
@@ -112,11 +90,14 @@ func runtimeEnvironment(env []string) []string {
 	})
 }
 
-// host is what all containers of a shim use. Only streams changes.
+// host is what all containers of a shim use. Only its counters change.
 type host struct {
 	children *reaper
 	null     *os.File     // /dev/null, from openNull
 	env      []string     // of the runtime
 	group    string       // the directory of the shim's group
 	streams  atomic.Int32 // counts the streams that have not ended; they keep the shim alive
+
+	connections atomic.Int32  // counts the open connections to the shim's socket
+	released    chan struct{} // gets a value when one of the two counters has fallen
 }

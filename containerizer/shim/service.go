@@ -5,7 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	taskapi "github.com/containerd/containerd/api/runtime/task/v2"
 	"github.com/containerd/containerd/api/types/task"
@@ -18,6 +20,8 @@ import (
 type service struct {
 	host    *host
 	changed chan struct{} // gets a value when a container is created or exits
+
+	lastWasBrief atomic.Bool // isBrief of the container that has exited last
 
 	mu         sync.Mutex
 	containers map[string]*container
@@ -107,8 +111,10 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 	}
 	first, _ := c.first.state()
 	s.notify()
+	created := time.Now()
 	go func() {
 		<-first.exited
+		s.lastWasBrief.Store(isBrief(created, first))
 		s.notify()
 	}()
 	return &taskapi.CreateTaskResponse{Pid: uint32(first.pid)}, nil

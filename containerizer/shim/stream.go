@@ -346,6 +346,7 @@ func (c *container) startStream(h *host, first *child) {
 	c.first.locked(func() { t.terminal = c.first.terminal })
 	h.streams.Add(1)
 	go func() {
+		defer h.noteRelease()
 		defer h.streams.Add(-1)
 		c.stream.run(t)
 	}()

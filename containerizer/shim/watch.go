@@ -56,7 +56,8 @@ type ping struct {
 	late  chan struct{} // closed after one tick without an answer
 	stuck chan struct{} // closed after stuckTicks without an answer
 	done  chan struct{} // closed when the shim has answered, or turns out not to run
-	dead  bool          // the shim has died; set before done is closed
+
+	answer // set before done is closed
 }
 
 // ping returns the outstanding ping of a group's shim, and sends one if there is none.
@@ -80,7 +81,7 @@ func (g *Groups) follow(group string, p *ping) {
 	for missed := 0; ; {
 		select {
 		case a := <-answers:
-			p.dead = a.dead
+			p.answer = a
 			g.watchMu.Lock()
 			g.pids[group] = a.pid
 			g.watchMu.Unlock()
@@ -210,9 +211,8 @@ func (p *ping) wait(ctx context.Context, limit <-chan struct{}) bool {
 	return isClosed(p.done)
 }
 
-// answers reports whether a group's shim answers within a tick, or has not started yet.
-func (g *Groups) answers(ctx context.Context, group string) bool {
-	p := g.ping(group)
+// answered reports whether the shim answers within a tick, or has not started yet.
+func (p *ping) answered(ctx context.Context) bool {
 	return p.wait(ctx, p.late) && !isClosed(p.late) && !p.dead
 }
 
@@ -220,7 +220,7 @@ func (g *Groups) answers(ctx context.Context, group string) bool {
 // has no shim.
 func (g *Groups) Answers(ctx context.Context, id ids.ContainerID) bool {
 	group, _ := bootstrap.Group(g.dir, string(id)) // "" after an error
-	return group == "" || g.answers(ctx, group)
+	return group == "" || g.ping(group).answered(ctx)
 }
 
 // Await waits for the outstanding ping of a container's shim, if there is one. It sends none itself. Call it before a call to

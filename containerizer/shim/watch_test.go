@@ -199,7 +199,7 @@ func TestShimWaitsForClient(t *testing.T) {
 		same(t, "another user gets an answer", answersUser(group+bootstrap.SocketSuffix, 1234), false)
 	}
 
-	<-time.After(linger * 5 / 4)
+	<-time.After(settleTime * 5 / 4)
 	c := r.connect(config)
 	same(t, "the output is complete", c.complete(), true)
 	if unix.MountSetattr(-1, "", 0, &unix.MountAttr{}) != unix.ENOSYS {
@@ -223,7 +223,7 @@ func TestShimOutlivesItsGroup(t *testing.T) {
 	result(tasks.Create(r.ctx(), r.request("c", until("end"))))
 	result(tasks.Start(r.ctx(), &taskapi.StartRequest{ID: "c"}))
 	check(t, os.RemoveAll(g.dir))
-	<-time.After(linger * 5 / 4)
+	<-time.After(settleTime * 5 / 4)
 	same(t, "the shim has exited", shim.hasExited(), false)
 	r.write("end", "")
 	r.await("the shim exits after its container", shim.hasExited)
@@ -297,7 +297,7 @@ func TestShimProcess(t *testing.T) {
 		}
 		result(tasks.Create(r.ctx(), r.request("c", "exit 3")))
 		result(tasks.Start(r.ctx(), &taskapi.StartRequest{ID: "c"}))
-		<-time.After(linger * 5 / 4) // The shim must outlast this, because it has the exit code.
+		<-time.After(settleTime * 5 / 4) // The shim must outlast this, because it has the exit code.
 		same(t, "the exit code", result(tasks.Wait(r.ctx(), &taskapi.WaitRequest{ID: "c"})).GetExitStatus(), uint32(3))
 		check(t, g.Leave("c"))
 		r.await("the shim has exited", shim.hasExited)
@@ -334,9 +334,9 @@ func TestMembership(t *testing.T) {
 
 	full := t.TempDir()
 	for i := range MaxContainers {
-		check(t, addMember(full, ids.ContainerID(fmt.Sprint(i))))
+		check(t, addMember(full, ids.ContainerID(fmt.Sprint(i)), false /* shimRuns */))
 	}
-	same(t, "one more member", addMember(full, "more"), errFull)
+	same(t, "one more member", addMember(full, "more", false /* shimRuns */), errFull)
 
 	check(t, errors.Join(os.RemoveAll(g.dir), g.Leave("1"), g.Join(t.Context(), "c", "ann")))
 	same(t, "the link after somebody has emptied /run", result(os.Readlink(g.Runtime())), "/bin/sh")

@@ -2,14 +2,14 @@
 // "delete" to clean up after that shim. Source: containerd's core/runtime/v2/README.md.
 //
 // It takes over in its init function, before the rest of the program is initialized, and must therefore import very few packages (see
-// package logger). A run then takes about 5 ms instead of 30.
+// package logger). A run then takes about 5 ms instead of 30. In the usual cases a script of package shim answers instead.
 //
 // # Files
 //
 // An agent has a directory for its shims, in memory:
 //
 //	containerd-shim-mezzo-v2    a symlink to the agent's program, which containerd runs
-//	<group>/<container ID>      an empty file for each container that the agent has assigned to the shim <group>
+//	<group>/<container ID>      a file for each container that the agent has assigned to the shim <group>; empty, or a line with Address
 //	<group>.sock                that shim's socket
 //	<group>.log                 its stderr, which stays if it crashes
 //
@@ -119,13 +119,16 @@ func start(dir, id string) error {
 			return err
 		}
 	}
-	address := "unix://" + group + SocketSuffix
+	address := Address(group)
 	if err := os.WriteFile("address", []byte(address), 0o600); err != nil { // containerd 1.6 reads it after a restart
 		return err
 	}
 	_, err = os.Stdout.WriteString(address)
 	return err
 }
+
+// Address returns the address of a group's shim, as containerd wants it.
+func Address(group string) string { return "unix://" + group + SocketSuffix }
 
 // Listens reports whether the shim of a group runs. It returns true if that is unknown.
 func Listens(group string) bool {
