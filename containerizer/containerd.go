@@ -13,7 +13,6 @@ import (
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/core/mount"
-	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
@@ -58,8 +57,8 @@ func (e *containerdEngine) image(
 	return e.images.Ensure(ctx, ref, p, who, report)
 }
 
-// prepare creates a container's root file system. If there is an image, prepare makes a
-// writable snapshot of it, which also pins it.
+// prepare creates a container's root file system. If there is an image, prepare adds a
+// writable layer to it, which also pins it.
 func (e *containerdEngine) prepare(ctx context.Context, id ids.ContainerID, img images.Image) (rootfs, error) {
 	if img.Ref == "" {
 		return e.prepareHost(id)
@@ -67,7 +66,7 @@ func (e *containerdEngine) prepare(ctx context.Context, id ids.ContainerID, img 
 	// containerd finishes a call whose caller has given up, so the snapshot of a canceled launch could appear after its removal.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
-	m, err := e.images.Pin(e.context(ctx), string(id), map[string]string{labelOwner: e.cfg.StateDir}, img)
+	m, err := e.images.Pin(ctx, e.cfg.StateDir, string(id), img)
 	if err != nil {
 		return nil, err
 	}
@@ -92,19 +91,11 @@ func (e *containerdEngine) hostRoot(id ids.ContainerID) string {
 }
 
 func (e *containerdEngine) layerDir(ctx context.Context, id ids.ContainerID) (string, error) {
-	mounts, err := e.snapshots().Mounts(e.context(ctx), string(id))
-	if errdefs.IsNotFound(err) { // the container is gone, or has no image and writes to the host's file system
-		_, err := e.client.ContainerService().Get(e.context(ctx), string(id))
-		return "", classify(err)
+	dir, err := e.images.LayerDir(ctx, string(id))
+	if dir == "" && err == nil { // the container is gone, or has no image and writes to the host's file system
+		_, err = e.labels(ctx, id)
 	}
-	if err != nil {
-		return "", fmt.Errorf("mounts of snapshot: %w", classify(err))
-	}
-	return snapshot(mounts).upperDir(), nil
-}
-
-func (e *containerdEngine) snapshots() snapshots.Snapshotter {
-	return e.client.SnapshotService(e.cfg.Snapshotter)
+	return dir, err
 }
 
 // create stores the container's record in containerd, and then has the shim and runc create its
@@ -147,9 +138,6 @@ func (e *containerdEngine) create(ctx context.Context, ctr createRequest) (uint3
 	rec := containers.Container{
 		ID: string(ctr.id), Labels: ctr.labels, Image: ctr.image, Spec: spec,
 		Runtime: containers.RuntimeInfo{Name: e.shims.Runtime(), Options: runcOptions},
-	}
-	if ctr.image != "" {
-		rec.Snapshotter, rec.SnapshotKey = e.cfg.Snapshotter, string(ctr.id)
 	}
 	if _, err := e.client.ContainerService().Create(ctx, rec); err != nil {
 		return 0, "", fmt.Errorf("create record: %w", classify(err))
@@ -213,6 +201,9 @@ func (e *containerdEngine) stage(ctr createRequest) (root snapshot, err error) {
 		if root, err = ctr.staging.bindRoot(root, ctr.users); err != nil {
 			return nil, fmt.Errorf("map the image's users: %w", err)
 		}
+	}
+	if err := ctr.staging.bindSys(ctr.final.Mounts); err != nil {
+		return nil, err
 	}
 	if err := e.cfg.initDir(ctr.id).stage(ctr.staging); err != nil {
 		return nil, fmt.Errorf("mount the container's init: %w", err)
@@ -279,6 +270,9 @@ func (e *containerdEngine) runtimeDir() string {
 // remove undoes create and prepare. It skips whatever does not exist.
 func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error {
 	ctx = e.context(ctx)
+	if err := e.shims.Await(ctx, id); err != nil { // containerd would hang with a stuck shim
+		return err
+	}
 	if err := e.deleteTask(ctx, id); err != nil {
 		return fmt.Errorf("delete task: %w", err)
 	}
@@ -287,9 +281,6 @@ func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error
 	}
 	if err := ignoreNotFound(e.client.ContainerService().Delete(ctx, string(id))); err != nil {
 		return fmt.Errorf("delete record: %w", err)
-	}
-	if err := e.emptySnapshot(ctx, id); err != nil {
-		return fmt.Errorf("empty snapshot: %w", err)
 	}
 	if err := tenantfs.RemoveAll(string(e.cfg.initDir(id))); err != nil {
 		return err
@@ -302,21 +293,6 @@ func (e *containerdEngine) remove(ctx context.Context, id ids.ContainerID) error
 	}
 	staging := e.cfg.stagingDir(id)
 	return errors.Join(staging.release(), staging.layers().release(), removeHostRoot(e.hostRoot(id)))
-}
-
-// emptySnapshot deletes the files in a container's snapshot, if it has one. containerd needs a descriptor for each level of a
-// tree, and would fail at a deep one in each of its collections. If ctx ends first, the next call continues.
-func (e *containerdEngine) emptySnapshot(ctx context.Context, id ids.ContainerID) error {
-	mounts, err := e.snapshots().Mounts(ctx, string(id))
-	if err != nil {
-		return ignoreNotFound(err)
-	}
-	for _, dir := range writableDirs(mounts) {
-		if err := tenantfs.Empty(ctx, dir); err != nil && ctx.Err() != nil { // other errors must not keep the container
-			return err
-		}
-	}
-	return nil
 }
 
 // deleteTask deletes a container's process in containerd. It retries for a while, because after a

@@ -133,7 +133,7 @@ func stateOf(s task.Status) state {
 }
 
 // list returns the containers of the agent that owner identifies. It includes incomplete ones, of
-// which only a snapshot, a root directory or a place in a shim exists. Their records have only
+// which only a writable layer, a root directory or a place in a shim exists. Their records have only
 // an ID.
 func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, error) {
 	ctx = e.context(ctx)
@@ -142,7 +142,7 @@ func (e *containerdEngine) list(ctx context.Context, owner string) ([]record, er
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", classify(err))
 	}
-	prepared, err := e.images.Owners(ctx, labelOwner, owner) // prepare comes before the container's record
+	prepared, err := e.images.Pinned(ctx, owner) // prepare comes before the container's record
 	if err != nil {
 		return nil, err
 	}

@@ -36,8 +36,7 @@ import (
 
 // Config configures a Containerizer.
 type Config struct {
-	Namespace   string // containerd namespace; default "mezzo"
-	Snapshotter string // default "overlayfs"
+	Namespace string // containerd namespace; default "mezzo"
 	// Runtime creates new containers. Each container keeps the runtime that created it. Default: runc.
 	Runtime ociruntime.Runtime
 
@@ -68,9 +67,6 @@ type Config struct {
 func (c *Config) SetDefaults() error {
 	if c.Namespace == "" {
 		c.Namespace = daemon.DefaultNamespace
-	}
-	if c.Snapshotter == "" {
-		c.Snapshotter = "overlayfs"
 	}
 	if c.UserNamespaces == "" {
 		c.UserNamespaces = UsersOff
@@ -170,6 +166,7 @@ type Containerizer struct {
 	execs     execs                                  // counts the processes that Exec is running in each container
 	shares    sharemount.Opener
 	trials    sync.Map // the IDs of the containers of Try that could not be removed
+	exited    sync.Map // the IDs of the containers whose exit Wait has seen, until their next removal
 }
 
 // New returns a Containerizer. Call Recover before the first Launch.
@@ -191,6 +188,9 @@ func New(cfg Config, d Deps) (*Containerizer, error) {
 		cfg: cfg, client: d.Daemon.Client(), images: d.Images, runcRoot: d.Daemon.RuncRoot(), shims: shims,
 	})
 	c.shims = shims
+	if err := shims.InstallShortcut(filepath.Join(cfg.StateDir, "shim-shortcut")); err != nil { // the disk may be full
+		c.log.Warn("containers will start a little slower", "err", err)
+	}
 	if c.streams, err = shim.OpenStreams(cfg.streamsDir()); err != nil {
 		return nil, fmt.Errorf("prepare the directory of the streams: %w", err)
 	}

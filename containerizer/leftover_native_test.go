@@ -12,11 +12,14 @@ import (
 	"testing"
 
 	"github.com/containerd/containerd/v2/core/leases"
+	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/errdefs"
 
 	"mezzo/api/mesos/ids"
 	"mezzo/containerizer"
+	"mezzo/containerizer/daemon/daemontest"
+	"mezzo/images"
 	"mezzo/internal/testenv"
 )
 
@@ -90,7 +93,7 @@ func TestLeftoverInShim(t *testing.T) {
 }
 
 // TestSnapshotWithoutContainer checks that the next agent finds and removes what a launch has prepared before its agent died. An
-// agent of release 0.3.0 has left a lease and a snapshot without labels.
+// agent of release 0.3.0 has left a lease and a snapshot without labels, and one of 0.4.0 a snapshot with labels.
 func TestSnapshotWithoutContainer(t *testing.T) {
 	b := newTestbed(t)
 	defer b.wantNothingLeft(t)
@@ -104,27 +107,37 @@ func TestSnapshotWithoutContainer(t *testing.T) {
 	launch.Wait()
 
 	ctx, layers := namespaces.WithNamespace(t.Context(), "mezzo"), b.daemon.Client().SnapshotService("overlayfs")
-	left, err := layers.Stat(ctx, string(s.ID))
+	img, err := b.images.Ensure(ctx, b.archive, images.IfAbsent, images.Requester{}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	const old = "0-old"
-	owner := leases.WithLabel("mezzo/owner", left.Labels["mezzo/owner"])
-	_, leaseErr := b.daemon.Client().LeasesService().Create(ctx, leases.WithID(old), owner)
-	if _, err := layers.Prepare(leases.WithLease(ctx, old), old, left.Parent); err != nil || leaseErr != nil {
-		t.Fatal(leaseErr, err)
+	const leased, labeled = "0-leased", "1-labeled"
+	labels := map[string]string{"mezzo/owner": filepath.Join(b.dir, "state"), "containerd.io/gc.root": "mezzo"}
+	_, leaseErr := b.daemon.Client().LeasesService().Create(ctx, leases.WithID(leased), leases.WithLabels(labels))
+	_, leasedErr := layers.Prepare(leases.WithLease(ctx, leased), leased, img.ChainID)
+	_, labeledErr := layers.Prepare(ctx, labeled, img.ChainID, snapshots.WithLabels(labels))
+	b.images, err = images.New(images.Config{}, images.Deps{Client: b.daemon.Client(), Log: daemontest.Log(t)})
+	if err := errors.Join(leaseErr, leasedErr, labeledErr, err); err != nil {
+		t.Fatal(err)
 	}
 	if err := os.RemoveAll(filepath.Join(b.dir, "state", "etc")); err != nil { // so that only containerd knows of the launch
 		t.Fatal(err)
 	}
 	agent := b.restart(t)
 	_, orphans, err := agent.Recover(t.Context(), nil)
-	if !slices.Equal(orphans, []ids.ContainerID{old, s.ID}) || err != nil {
+	if !slices.Equal(orphans, []ids.ContainerID{leased, labeled, s.ID}) || err != nil {
 		t.Fatalf("orphans %v, %v", orphans, err)
 	}
 	for _, id := range orphans {
-		if err := agent.Destroy(t.Context(), id); err != nil {
+		dir, err := agent.LayerDir(t.Context(), id)
+		if dir == "" {
+			t.Fatalf("%s has no layer: %v", id, err)
+		}
+		if err := errors.Join(os.WriteFile(dir+"/file", nil, 0o600), agent.Destroy(t.Context(), id)); err != nil {
 			t.Error(err)
+		}
+		if _, err := os.Stat(dir + "/file"); err == nil {
+			t.Errorf("the layer of %s still has its files", id)
 		}
 		if _, err := layers.Stat(ctx, string(id)); !errdefs.IsNotFound(err) {
 			t.Errorf("the snapshot of %s: %v; want none", id, err)

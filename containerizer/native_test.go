@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
 	"mezzo/api/errs"
@@ -138,7 +137,7 @@ func output(t testing.TB, s containerizer.Spec, name string) string {
 	return string(text)
 }
 
-// wantNothingLeft checks that no containers, leases, snapshots, root directories or bundles remain. A lease
+// wantNothingLeft checks that no containers, leases, writable layers, root directories or bundles remain. A lease
 // protects data from containerd's garbage collector.
 func (b *testbed) wantNothingLeft(t testing.TB) {
 	t.Helper()
@@ -151,10 +150,8 @@ func (b *testbed) wantNothingLeft(t testing.TB) {
 	if err != nil || len(leases) > 0 {
 		t.Errorf("leases left: %v, %v", leases, err)
 	}
-	if err := b.daemon.Client().SnapshotService("overlayfs").Walk(ctx, func(_ context.Context, info snapshots.Info) error {
-		return fmt.Errorf("snapshot left: %+v", info)
-	}, `labels."mezzo/owner"`); err != nil {
-		t.Error(err)
+	if left, err := b.images.Pinned(ctx, filepath.Join(b.dir, "state")); err != nil || len(left) > 0 {
+		t.Errorf("writable layers left: %v, %v", left, err)
 	}
 	// Containers without an image have their root directories in <StateDir>/host.
 	if dirs, _ := os.ReadDir(filepath.Join(b.dir, "state", "host")); len(dirs) > 0 {

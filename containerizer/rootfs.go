@@ -22,7 +22,7 @@ import (
 	"mezzo/internal/tenantfs"
 )
 
-// snapshot is the rootfs of a container with an image: the mounts of its containerd snapshot.
+// snapshot is the rootfs of a container with an image: the mounts of the image's layers and its writable layer.
 type snapshot []mount.Mount
 
 // hostRoot is the root file system of a container without an image: the path of an almost empty

@@ -48,6 +48,9 @@ func (c *Containerizer) Wait(ctx context.Context, id ids.ContainerID) (Terminati
 	if waitErr != nil {
 		return Termination{}, fmt.Errorf("wait for container %s: %w", id, waitErr)
 	}
+	if !x.unknown {
+		c.exited.Store(id, nil)
+	}
 	return c.termination(ctx, id, x), nil
 }
 
@@ -158,12 +161,12 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *l
 	if errors.Is(killErr, errs.Unsupported) {
 		killErr = nil // no isolator can kill, so killAndWait does it
 	}
-	rec, err := c.engine.find(ctx, id)
+	now, err := c.stateForRemoval(ctx, id)
 	if err != nil && !errors.Is(err, errs.NotFound) {
 		return errors.Join(killErr, err)
 	}
 	// Wait calls in progress need the exit of a stopped container too.
-	if rec.state != absent && (rec.state != stopped || c.awaited(entry)) {
+	if now != absent && (now != stopped || c.awaited(entry)) {
 		if err := c.killAndWait(ctx, id, entry); err != nil {
 			return errors.Join(killErr, err)
 		}
@@ -176,6 +179,15 @@ func (c *Containerizer) remove(ctx context.Context, id ids.ContainerID, entry *l
 	return errors.Join(killErr, c.isolators.Cleanup(ctx, id), c.marks.remove(id), c.cfg.secretsDir(id).release(),
 		c.cfg.sharesDir(id).release(), c.etc.Remove(string(id)), tenantfs.RemoveAll(c.cfg.imageVolumesDir(id)), c.bundles.Release(string(id)),
 		c.networks.store.Leave(ctx, id))
+}
+
+// stateForRemoval returns the state of a container's first process. The first removal after Wait needs no call to the engine for that.
+func (c *Containerizer) stateForRemoval(ctx context.Context, id ids.ContainerID) (state, error) {
+	if _, known := c.exited.LoadAndDelete(id); known {
+		return stopped, nil
+	}
+	rec, err := c.engine.find(ctx, id)
+	return rec.state, err
 }
 
 // killAndWait kills the container's process and waits for it to exit. If Wait calls are in progress,

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/containerd/containerd/v2/core/mount"
+	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
 	"mezzo/containerizer/hostids"
@@ -32,13 +33,23 @@ func (d stagingDir) layers() stagingDir {
 	return stagingDir(filepath.Join(filepath.Dir(string(d)), "layers-"+filepath.Base(string(d))))
 }
 
-// sys returns the path at which bindRoot mounts the host's /sys, read-only and without submounts.
+// sys returns the path at which bindSys mounts the host's /sys, read-only and without submounts.
 func (d stagingDir) sys() string { return filepath.Join(string(d), "sys") }
 
 // users returns the path at which bindRoot mounts the container's user namespace.
 func (d stagingDir) users() string { return filepath.Join(string(d), "users") }
 
-// bindRoot bind-mounts u's namespace and /sys in d, and the image's layers in d.layers with the ID mapping u. It
+const readOnlyNoDev = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV
+
+// bindSys bind-mounts the host's /sys in d, if one of a container's mounts needs it.
+func (d stagingDir) bindSys(mounts []specs.Mount) error {
+	if !slices.ContainsFunc(mounts, func(m specs.Mount) bool { return m.Source == d.sys() }) {
+		return nil
+	}
+	return bindDir("/sys", d.sys(), unix.MountAttr{Attr_set: readOnlyNoDev | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NOEXEC}, nil)
+}
+
+// bindRoot bind-mounts u's namespace in d, and the image's layers in d.layers with the ID mapping u. It
 // returns the image's mounts, rewritten to use the mapped layers.
 func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
@@ -49,11 +60,6 @@ func (d stagingDir) bindRoot(image snapshot, u *userMapping) (snapshot, error) {
 	}
 	if err := unix.Mount(fmt.Sprint("/proc/self/fd/", u.namespace.Fd()), d.users(), "", unix.MS_BIND, ""); err != nil {
 		return nil, os.NewSyscallError("mount", err)
-	}
-	const readOnlyNoDev = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV
-	sys := unix.MountAttr{Attr_set: readOnlyNoDev | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NOEXEC}
-	if err := bindDir("/sys", d.sys(), sys, nil); err != nil {
-		return nil, err
 	}
 	for _, dir := range writableDirs(image) {
 		var st unix.Stat_t

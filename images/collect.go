@@ -46,6 +46,9 @@ func (s *Store) Collect(ctx context.Context) error {
 	s.removing.Lock()
 	defer s.removing.Unlock()
 	err := errors.Join(s.saveUses(ctx), s.deleteStaleLeases(ctx))
+	if s.bases.mayBeIdle.Load() {
+		err = errors.Join(err, s.removeIdleBases(ctx))
+	}
 	s.uses.expire()
 	if s.allDisks(func(d diskspace.Space) bool { return d.Free() >= s.cfg.Headroom }) {
 		return err
@@ -143,9 +146,9 @@ func (s *Store) evict(ctx context.Context, enough func() bool, spare func(candid
 	return errors.Join(leftoversErr, err)
 }
 
-// deleteLeftovers deletes what failed fetches have downloaded and unpacked.
+// deleteLeftovers deletes what failed fetches have downloaded and unpacked, and the bases that no container uses.
 func (s *Store) deleteLeftovers(ctx context.Context) error {
-	staleErr := s.deleteStaleLeases(ctx)
+	staleErr := errors.Join(s.deleteStaleLeases(ctx), s.removeIdleBases(ctx))
 	// containerd has no call that just runs its garbage collector, but a deletion can wait for it.
 	manager := s.client.LeasesService()
 	lease, err := manager.Create(ctx, leases.WithRandomID(), leases.WithExpiration(time.Hour))

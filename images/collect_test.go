@@ -64,7 +64,7 @@ func (s *smallStore) start(name string, megabytes int) (end func()) {
 	ctx := namespaces.WithNamespace(s.t.Context(), "mezzo")
 	img, err := s.ensure(name, megabytes)
 	s.must(err)
-	_, err = s.Pin(ctx, name, nil, img)
+	_, err = s.Pin(ctx, "agent", name, img)
 	s.must(err)
 	return func() { s.must(s.Unpin(ctx, name)) }
 }

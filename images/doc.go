@@ -8,7 +8,7 @@
 // full).
 //
 //	img, err := store.Ensure(ctx, "busybox:1.36", images.IfAbsent, who, nil) // fetch if needed
-//	mounts, err := store.Pin(ctx, containerID, labels, img)                  // a writable snapshot, which keeps the image
+//	mounts, err := store.Pin(ctx, agent, containerID, img)                   // a writable layer, which keeps the image
 //	err = store.Unpin(ctx, containerID)                                      // when the container is removed
 //
 // ParseRef accepts these references:
@@ -27,7 +27,7 @@
 //  2. There is one fetch per reference, principal and Credentials at a time, and later callers wait for it. A
 //     fetch is cancelled when no caller waits for it any more.
 //  3. containerd deletes content unless an image, a lease or a snapshot refers to it. So each fetch
-//     holds a lease until it finishes or is cancelled, and each container has a snapshot until Unpin.
+//     holds a lease until it finishes or is cancelled, and the containers of an image share a snapshot (see bases.go).
 //  4. An image from an archive never replaces one from a registry: their names differ.
 //  5. A Store removes no image between Ensure and Unpin, if Pin follows within Config.PruneGrace.
 //  6. A Requester gets only content that it could have pulled itself, or has pulled earlier (see proof.go).

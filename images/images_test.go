@@ -95,7 +95,7 @@ func TestDigestOfATag(t *testing.T) {
 		ref := reg.Push(t, "app:1", buildImage(t, imagetest.Options{Env: []string{version}}))
 		img, err := store.Ensure(t.Context(), ref, images.Always, nobody, nil)
 		if err == nil {
-			_, err = store.Pin(namespaces.WithNamespace(t.Context(), "mezzo"), version[2:], nil, img)
+			_, err = store.Pin(namespaces.WithNamespace(t.Context(), "mezzo"), "agent", version[2:], img)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -424,7 +424,7 @@ func TestArchive(t *testing.T) {
 }
 
 // TestPin checks that a pinned image's snapshot survives the deletion of the image's name, and can
-// be garbage-collected after Unpin.
+// be garbage-collected after Unpin and Collect.
 func TestPin(t *testing.T) {
 	daemon := daemontest.Start(t)
 	store := newStore(t, daemon.Client(), images.Config{})
@@ -438,7 +438,7 @@ func TestPin(t *testing.T) {
 	}
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
 	for range 2 { // Pin is idempotent
-		if _, err := store.Pin(ctx, "task-1", nil, img); err != nil {
+		if _, err := store.Pin(ctx, "agent", "task-1", img); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -470,6 +470,9 @@ func TestPin(t *testing.T) {
 	}
 	if err := store.Unpin(ctx, "task-1"); err != nil {
 		t.Errorf("second Unpin: %v", err)
+	}
+	if err := store.Collect(ctx); err != nil {
+		t.Error(err)
 	}
 	// Restore the name, so that it can be deleted again, this time without a pin.
 	img, err = store.Ensure(t.Context(), "file://"+path, images.IfAbsent, nobody, nil)
@@ -507,7 +510,7 @@ func TestPrune(t *testing.T) {
 		refs, all = append(refs, "file://"+path), append(all, got)
 	}
 	ctx := namespaces.WithNamespace(t.Context(), "mezzo")
-	if _, err := store.Pin(ctx, "task-1", nil, all[pinned]); err != nil {
+	if _, err := store.Pin(ctx, "agent", "task-1", all[pinned]); err != nil {
 		t.Fatal(err)
 	}
 	removed, err := store.Prune(t.Context(), func(r images.Ref) bool { return r.String() == refs[kept] })

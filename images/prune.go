@@ -22,7 +22,10 @@ import (
 func (s *Store) Prune(ctx context.Context, keep func(Ref) bool) (removed []string, err error) {
 	s.removing.Lock()
 	defer s.removing.Unlock()
-	return s.removeUnused(s.context(ctx), func(c candidate) bool { return time.Since(c.requested) <= s.cfg.PruneGrace || keep(c.ref) })
+	ctx = s.context(ctx)
+	basesErr := s.removeIdleBases(ctx)
+	removed, err = s.removeUnused(ctx, func(c candidate) bool { return time.Since(c.requested) <= s.cfg.PruneGrace || keep(c.ref) })
+	return removed, errors.Join(basesErr, err)
 }
 
 // candidate is an image that may be removed.

@@ -122,6 +122,7 @@ type Store struct {
 	slots    *lanes.Lanes            // by principal and registry, so that neither a tenant nor a slow registry delays the others
 	guard    *guard                  // limits downloads and unpacking
 	claims   claims                  // the layers that are being unpacked
+	bases    bases                   // the writable layers of containers
 
 	syncfs   func(fd int) error // unix.Syncfs, except in tests
 	inflated byteCounter        // the uncompressed bytes of all layers that were read
