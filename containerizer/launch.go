@@ -231,7 +231,7 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 	mounts, err := onShares(ctx, s, opening, sharemount.Short, func(context.Context) (openMounts, error) {
 		return c.openMounts(s, withShares, base)
 	}, openMounts.close)
-	defer base.shares.Finally(mounts.close)
+	defer opening.Finally(func() { base.shares.Finally(mounts.close) })
 	if err != nil {
 		return Launched{}, err
 	}
@@ -243,6 +243,9 @@ func (c *Containerizer) launchOn(ctx context.Context, s *Spec, base *launchBase)
 		base.network, err = c.joinNetwork(ctx, s, users, c.hostIDs)
 		return err
 	}); err != nil {
+		return Launched{}, err
+	}
+	if err := openUsers(ctx, s, base, mounts, opening); err != nil {
 		return Launched{}, err
 	}
 

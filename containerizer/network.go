@@ -82,14 +82,11 @@ func enterNetwork(o *specs.Spec, ns *tasknet.Namespace) {
 	}
 }
 
-// sharedUsers returns the path of the user namespace that owns ns, if a container with the mapping u can join
-// it. That is so unless it needs other IDs than the first member did, or that member has the host's
-// users. Such a container shares the network, but can't configure it.
-func (u *userMapping) sharedUsers(ns *tasknet.Namespace) string {
-	if ns == nil || !slices.Equal(ns.Users, u.ids) || !slices.Equal(ns.Groups, u.groups) {
-		return ""
-	}
-	return ns.UsersPath()
+// owns reports whether the user namespace that owns ns has the mapping u, so that the container can join it. That is so unless the
+// container needs other IDs than the first member did, or that member has the host's users. Such a container shares the network, but
+// can't configure it. ns may be nil.
+func (u *userMapping) owns(ns *tasknet.Namespace) bool {
+	return ns != nil && slices.Equal(ns.Users, u.ids) && slices.Equal(ns.Groups, u.groups)
 }
 
 // networkFacts describes ns, which may be nil, to package speccheck.
@@ -97,5 +94,5 @@ func networkFacts(ns *tasknet.Namespace) speccheck.Network {
 	if ns == nil {
 		return speccheck.Network{}
 	}
-	return speccheck.Network{Path: ns.Path(), UsersPath: ns.UsersPath(), Guarded: len(ns.CNI) == 0}
+	return speccheck.Network{Path: ns.Path(), Guarded: len(ns.CNI) == 0}
 }

@@ -1,6 +1,7 @@
 package containerizer
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mezzo/containerizer/hostids"
+	"mezzo/containerizer/sharemount"
 	"mezzo/containerizer/speccheck"
 	"mezzo/containerizer/tasknet"
 )
@@ -35,29 +37,39 @@ const (
 // userMapping maps the user and group IDs of a container to those of the host. A nil *userMapping
 // means that the container has no user namespace and uses the host's IDs.
 type userMapping struct {
-	ids       hostids.Mapping
-	groups    hostids.Mapping // maps the group IDs; nil: ids does
-	namespace *os.File        // a user namespace with this mapping, for mounts, and for the container unless its network has one
+	ids    hostids.Mapping
+	groups hostids.Mapping // maps the group IDs; nil: ids does
+	// namespace has this mapping, and is nil before open. The mounts use it, and so does the container unless its network has other users.
+	namespace *os.File
 	// sysctls are the container's IPC kernel parameters. The agent sets them itself, because before
 	// Linux 6.9 the runtime can't do so from a user namespace.
 	sysctls map[string]string
 }
 
-// newUserMapping returns a userMapping with these IDs. The caller must close it.
+// newUserMapping returns a userMapping with these IDs and a new namespace. The caller must close it.
 func newUserMapping(ids, groups hostids.Mapping) (*userMapping, error) {
-	var namespace *os.File
-	err := hostids.NewNamespaces(ids, groups, 0, func(dir string) (err error) {
-		namespace, err = os.Open(dir + "/user")
+	u := &userMapping{ids: ids, groups: groups}
+	return u, u.open(nil)
+}
+
+// open sets u.namespace to the user namespace that owns network, if that has the same IDs, and otherwise to a new one. network may be nil.
+func (u *userMapping) open(network *tasknet.Namespace) (err error) {
+	if u.owns(network) {
+		u.namespace, err = network.OpenUsers()
+		return err
+	}
+	err = hostids.NewNamespaces(u.ids, u.groups, 0, func(dir string) (err error) {
+		u.namespace, err = os.Open(dir + "/user")
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("create a user namespace: %w", err)
+		return fmt.Errorf("create a user namespace: %w", err)
 	}
-	return &userMapping{ids: ids, groups: groups, namespace: namespace, sysctls: make(map[string]string)}, nil
+	return nil
 }
 
 func (u *userMapping) close() {
-	if u != nil {
+	if u != nil && u.namespace != nil {
 		u.namespace.Close() // nothing was written
 	}
 }
@@ -117,17 +129,15 @@ func (c *Containerizer) mapsUsers(s *Spec) bool {
 	return c.hostIDs != nil && s.Image != "" && s.Tenant != ""
 }
 
-// mapUsers prepares the user namespace of a container, if it gets one. If something can't be mounted in a
-// user namespace, the launch fails: a tenant could otherwise get the host's root by choosing such a volume.
+// mapUsers chooses the IDs of a container's user namespace, if it gets one. The caller must then call openUsers.
 //
-// With a user namespace, mapUsers returns the mapping and a copy of the opened mount sources that
-// uses it. The sandbox is appended, because it needs an idmapped mount too. Without one, the mapping
+// With a user namespace, mapUsers returns the mapping and a copy of the opened mount
+// sources. The sandbox is appended, because it needs an idmapped mount too. Without one, the mapping
 // is nil and the sources are unchanged.
 //
 // Besides the IDs below hostids.Size, the mapping has those of the user, of the image's files, and of the sources' owners.
 func (c *Containerizer) mapUsers(s *Spec, base *launchBase, opened sources) (*userMapping, sources, error) {
-	image, hasImage := base.root.(snapshot)
-	if !hasImage || !c.mapsUsers(s) {
+	if _, hasImage := base.root.(snapshot); !hasImage || !c.mapsUsers(s) {
 		return nil, opened, nil
 	}
 	neededIDs := slices.Concat(base.acct.ids(), base.found.HighIDs)
@@ -147,13 +157,8 @@ func (c *Containerizer) mapUsers(s *Spec, base *launchBase, opened sources) (*us
 	if unixUser != nil {
 		mapping, groups = mapping.Keeping(unixUser.UID), mapping.Keeping(unixUser.Groups()...)
 	}
-	u, err := newUserMapping(mapping, groups)
-	if err != nil {
-		return nil, opened, err
-	}
 	sandbox, err := openSource(s.Sandbox, s.Sandbox)
 	if err != nil {
-		u.close()
 		return nil, opened, err
 	}
 	mapped := append(slices.Clone(opened), sandboxSource(sandbox, SandboxPath))
@@ -163,14 +168,26 @@ func (c *Containerizer) mapUsers(s *Spec, base *launchBase, opened sources) (*us
 	for i, f := range mapped {
 		mapped[i].unmapped = f.Share != nil || unixUser != nil && files.OfHost(f.described())
 	}
-	err = u.mapSources(image, mapped)
-	if err == nil {
-		return u, mapped, nil
+	return &userMapping{ids: mapping, groups: groups, sysctls: make(map[string]string)}, mapped, nil
+}
+
+// openUsers opens the user namespace for the results of mapUsers, once the container has joined its network. If something can't be
+// mounted in a user namespace, the launch fails: a tenant could otherwise get the host's root by choosing such a volume.
+func openUsers(ctx context.Context, s *Spec, base *launchBase, m openMounts, opening *sharemount.Launch) error {
+	if m.users == nil {
+		return nil
 	}
-	u.close()
-	sandbox.Close() // O_PATH: nothing was written
-	return nil, opened, invalid("%v; mount it read-only, move it to a file system such as ext4, xfs or btrfs, "+
-		"ask for the host's users with the docker option userns=host, or run the agent with --user_namespaces=off", err)
+	if err := m.users.open(base.network); err != nil {
+		return err
+	}
+	_, err := onShares(ctx, s, opening, sharemount.Short, func(context.Context) (none struct{}, err error) {
+		if err := m.users.mapSources(base.root.(snapshot), m.opened); err != nil {
+			return none, invalid("%v; mount it read-only, move it to a file system such as ext4, xfs or btrfs, "+
+				"ask for the host's users with the docker option userns=host, or run the agent with --user_namespaces=off", err)
+		}
+		return none, nil
+	}, func(struct{}) {})
+	return err
 }
 
 // mapSources sets u as the mapping of each source that is not marked as unmapped. It uses trial mounts to check that the sources
@@ -253,11 +270,10 @@ func (u *userMapping) applyTo(o *specs.Spec, s *Spec, staging stagingDir, networ
 	} else if slices.Contains(agentCaps, "CAP_SYS_RESOURCE") { // else the agent can't raise limits
 		raiseRlimits(o.Process, s.Capabilities)
 	}
-	shared := u.sharedUsers(network)
 	// Root owns a namespace that the runtime creates (see hostids.Mapping.Owner). It still has to create one for a container in
 	// a network of other users: runc enters a given user namespace first, and may then no longer enter that network.
-	path := shared
-	if network == nil {
+	var path string
+	if network == nil || u.owns(network) {
 		path = staging.users()
 	}
 	o.Linux.Namespaces = append(o.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace, Path: path})
@@ -273,7 +289,7 @@ func (u *userMapping) applyTo(o *specs.Spec, s *Spec, staging stagingDir, networ
 		}
 		return speccheck.IsIPCSysctl(name)
 	})
-	ownNetwork := s.NoNetwork || shared != ""
+	ownNetwork := s.NoNetwork || u.owns(network)
 	for i, m := range o.Mounts {
 		switch {
 		case m.Type == "sysfs" && !ownNetwork:

@@ -47,15 +47,15 @@ type Facts struct {
 	// Rlimits has the agent's own hard limits, by names such as RLIMIT_NOFILE. A missing limit has no bound.
 	Rlimits map[string]uint64
 
-	Network   Network // the namespaces of its network, which the container may join
-	UsersPath string  // the user namespace that the agent has made for the container alone
+	Network   Network // the namespace of its network, which the container may join
+	UsersPath string  // the user namespace that the agent has made for the container, or for its network
 }
 
 // Network describes the network namespace that the agent has made for the container or its group. It is the
 // zero value if there is none.
 type Network struct {
-	Path, UsersPath string // where it is pinned, and the user namespace that owns it
-	Guarded         bool   // the host drops its forged packets, and it sees no packets of other namespaces
+	Path    string // where it is pinned
+	Guarded bool   // the host drops its forged packets, and it sees no packets of other namespaces
 }
 
 // Source is what a bind mount shows.

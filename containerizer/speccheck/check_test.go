@@ -270,7 +270,8 @@ func TestOwnNetwork(t *testing.T) {
 		{"NET_ADMIN with the feature", "/net", "/user", "CAP_NET_ADMIN", false, granting(grant.Capabilities), true},
 	} {
 		s, f := ordinary(t), facts
-		f.Network = speccheck.Network{Path: "/net", UsersPath: "/user", Guarded: !tc.inCNI}
+		f.Network = speccheck.Network{Path: "/net", Guarded: !tc.inCNI}
+		f.UsersPath = "/user"
 		s.Process.Capabilities.Permitted = []string{tc.capability}
 		for kind, path := range map[specs.LinuxNamespaceType]string{specs.NetworkNamespace: tc.network, specs.UserNamespace: tc.users} {
 			withoutNamespace(kind)(s)

@@ -101,7 +101,7 @@ func (c checker) namespaces() error {
 		switch {
 		case n.Type == specs.NetworkNamespace:
 			allowed.Path = c.f.Network.Path
-		case n.Type == specs.UserNamespace && (n.Path == c.f.UsersPath || n.Path == c.f.Network.UsersPath):
+		case n.Type == specs.UserNamespace && n.Path == c.f.UsersPath:
 			allowed.Path = n.Path
 		}
 		if !known || n != allowed {

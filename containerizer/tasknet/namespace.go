@@ -1,9 +1,12 @@
 package tasknet
 
 import (
+	"io/fs"
 	"net/netip"
+	"os"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/mesos/ids"
@@ -25,14 +28,25 @@ type Namespace struct {
 	CNI      []cni.Attachment
 }
 
-// Names of the pins, both in Namespace.Dir and in /proc/PID/ns.
+// Names of the pins, both in Namespace.Dir and in /proc/PID/ns. Only a namespace that release 0.4.0 has created has the second.
 const netPin, userPin = "net", "user"
 
 // Path returns the path at which the network namespace is pinned.
 func (n *Namespace) Path() string { return filepath.Join(n.Dir, netPin) }
 
-// UsersPath returns the path at which its user namespace is pinned, if it has Users.
-func (n *Namespace) UsersPath() string { return filepath.Join(n.Dir, userPin) }
+// OpenUsers opens the user namespace that owns the network namespace. The caller must close it.
+func (n *Namespace) OpenUsers() (*os.File, error) {
+	net, err := os.Open(n.Path())
+	if err != nil {
+		return nil, err
+	}
+	defer net.Close()
+	fd, err := unix.IoctlRetInt(int(net.Fd()), unix.NS_GET_USERNS) // the descriptor is closed on exec
+	if err != nil {
+		return nil, &fs.PathError{Op: "open the owner of", Path: n.Path(), Err: err}
+	}
+	return os.NewFile(uintptr(fd), "user namespace"), nil
+}
 
 // Addresses returns all its addresses, beginning with that in the cluster network.
 func (n *Namespace) Addresses() (all []netip.Addr) {

@@ -12,26 +12,17 @@ import (
 	"mezzo/internal/setns"
 )
 
-// pin creates the namespaces of n, and mounts them in n.Dir.
+// pin creates the namespaces of n, and mounts the network namespace in n.Dir.
 //
 // Only the user namespace that owns a network namespace may mount its sysfs or configure it, and the owner is
-// fixed at creation. So pin creates both together.
+// fixed at creation. So pin creates both together. The owner lives as long as the network namespace, and gets no mount, because
+// each mount of the host makes the start of every container slower.
 func pin(n *Namespace) error {
-	pins := []string{netPin}
-	if n.Users != nil {
-		pins = append(pins, userPin)
-	}
 	err := hostids.NewNamespaces(n.Users, n.Groups, unix.CLONE_NEWNET, func(dir string) error {
-		for _, name := range pins {
-			target := filepath.Join(n.Dir, name)
-			if err := os.WriteFile(target, nil, 0o600); err != nil {
-				return err
-			}
-			if err := unix.Mount(filepath.Join(dir, name), target, "", unix.MS_BIND, ""); err != nil {
-				return os.NewSyscallError("mount", err)
-			}
+		if err := os.WriteFile(n.Path(), nil, 0o600); err != nil {
+			return err
 		}
-		return nil
+		return os.NewSyscallError("mount", unix.Mount(filepath.Join(dir, netPin), n.Path(), "", unix.MS_BIND, ""))
 	})
 	if err != nil {
 		return err

@@ -6,7 +6,6 @@
 //
 //	OWNER/record.json   its members, and its connections once they are complete
 //	OWNER/net           the network namespace
-//	OWNER/user          the user namespace that owns it, if there is one
 //
 // The record names a member before anything is created, and until everything is removed. Whenever the agent
 // is killed, Recover thus finds a member for each leftover, and that member's Leave removes it.

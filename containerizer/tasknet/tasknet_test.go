@@ -193,7 +193,7 @@ func (m *machine) check(t *testing.T, dir string, store *tasknet.Store, running 
 	}
 }
 
-// TestUserNamespace checks that a namespace with a mapping is prepared, and has both pins until its member leaves.
+// TestUserNamespace checks that a namespace with a mapping is prepared, and keeps its owner until its member leaves.
 func TestUserNamespace(t *testing.T) {
 	testenv.NeedRoot(t, "makes network namespaces")
 	store, _ := newMachine().start(t, t.TempDir())
@@ -209,7 +209,12 @@ func TestUserNamespace(t *testing.T) {
 	if string(lowest) != "0\n" {
 		t.Errorf("the lowest unprivileged port is %q, %v; want 0", lowest, err)
 	}
-	_, before := os.Stat(ns.UsersPath())
+	users, before := ns.OpenUsers()
+	defer users.Close()
+	owner, _ := users.Stat() // nil after an error, which the last check reports
+	if own, _ := os.Stat("/proc/self/ns/user"); os.SameFile(owner, own) {
+		t.Error("the host's user namespace owns the network")
+	}
 	err = store.Leave(t.Context(), "task")
 	if _, after := os.Stat(ns.Dir); before != nil || err != nil || after == nil {
 		t.Errorf("the user namespace: %v; Leave: %v; the directory afterwards: %v", before, err, after)
