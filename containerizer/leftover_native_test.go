@@ -56,8 +56,8 @@ func TestOrphan(t *testing.T) {
 		t.Fatal(err)
 	}
 	bundle := filepath.Join(filepath.Dir(b.daemon.Address()), "state", "io.containerd.runtime.v2.task", "mezzo", string(s.ID))
-	if err := syscall.Unmount(filepath.Join(bundle, "rootfs"), syscall.MNT_DETACH); err != nil {
-		t.Fatal(err)
+	if err := os.Remove(filepath.Join(bundle, "rootfs")); err != nil {
+		t.Fatalf("the host still has a mount of the container's root: %v", err)
 	}
 	if err := os.RemoveAll(bundle); err != nil {
 		t.Fatal(err)

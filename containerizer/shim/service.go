@@ -109,6 +109,7 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 		s.forget(c)
 		return nil, status.Error(codes.Unknown, err.Error()) // ttrpc would take a missing file for a missing container
 	}
+	c.detachRoot()
 	first, _ := c.first.state()
 	s.notify()
 	created := time.Now()
@@ -118,6 +119,16 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 		s.notify()
 	}()
 	return &taskapi.CreateTaskResponse{Pid: uint32(first.pid)}, nil
+}
+
+// detachRoot removes the host's mount of the root of a container that has been created, and so has its own copy. The runtime copies
+// and parses all mounts of the host for each container, so each mount that stays makes every later start slower.
+func (c *container) detachRoot() {
+	c.first.busy.Lock()
+	defer c.first.busy.Unlock()
+	if !c.deleted { // otherwise the bundle may be another container's
+		_ = syscall.Unmount(c.rootfs(), syscall.MNT_DETACH) // a container without an image has no mount; undo tries again
+	}
 }
 
 // Exec registers an extra process for Start.

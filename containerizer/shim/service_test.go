@@ -188,14 +188,11 @@ func TestRootIsMounted(t *testing.T) {
 	check(t, os.Mkdir(r.path("c/rootfs"), 0o700))
 	defer syscall.Unmount(r.path("c/rootfs"), syscall.MNT_DETACH)
 	r.write("c/rootfs/below", "")
+	r.write("create.hook", "ls c/rootfs >seen; echo listed >>seen")
 	result(r.Create(r.ctx(), request))
-	same(t, "the directory below is visible", r.has("c/rootfs/below"), false)
-	busy := result(os.Open(r.path("c/rootfs")))
-	defer busy.Close()
-	r.write("delete.hook", "exit 1")
-	same(t, "the root of a container that may still run stays", []any{r.remove("c", ""), r.has("c/rootfs/below")}, []any{codes.Unknown, false})
-	r.write("delete.hook", "")
-	same(t, "Delete unmounts a busy root", []any{r.remove("c", ""), r.has("c/rootfs/below")}, []any{codes.OK, true})
+	same(t, "what the runtime sees, and the directory below is visible afterwards", []any{r.read("seen"), r.has("c/rootfs/below")},
+		[]any{"listed\n", true})
+	same(t, "Delete", r.remove("c", ""), codes.OK)
 
 	r.write("create.hook", "exit 1")
 	same(t, "a failed Create unmounts it too", []any{codeOf(r.Create(r.ctx(), request)), r.has("c/rootfs/below")}, []any{codes.Unknown, true})

@@ -19,11 +19,11 @@ var limits = []struct {
 	what string
 	most int
 }{
-	{programs, 9},
-	{calls, 18},
-	{containerdCommits, 9},
+	{programs, 10}, // 8, unless the machine is so slow that each task needs a new shim
+	{calls, 12},
+	{containerdCommits, 4},
 	{agentCommits, 8}, // 5, unless the machine is so slow that postponed changes need commits of their own
-	{agentSyncs, 35},
+	{agentSyncs, 27},
 	{diskSyncs, 0},
 	{masterSyncs, 13},
 }
