@@ -105,7 +105,7 @@ func (c *container) create(h *host, r *taskapi.CreateTaskRequest) (err error) {
 
 // spawnFirst has the runtime create the first process, and connects its streams.
 func (c *container) spawnFirst() (*child, error) {
-	create := call{args: []string{"create", "--bundle", c.bundle, c.id}, abort: c.first.spawning.Done()}
+	create := call{args: []string{"create", keepKeyring, "--bundle", c.bundle, c.id}, abort: c.first.spawning.Done()}
 	if !c.first.hasTerminal {
 		ends, err := c.output.fromPipes()
 		defer ends[0].Close() // after an error it may be nil

@@ -127,7 +127,8 @@ func (r *reaper) start(program string, args, env []string, fds []uintptr) (*chil
 // startWith is like start. With smallPages, the child gets no transparent huge pages.
 func (r *reaper) startWith(smallPages bool, program string, args, env []string, fds []uintptr) (*child, error) {
 	defer r.expect()()
-	pid, err := fork(smallPages, func() (int, error) { return syscall.ForkExec(program, args, &syscall.ProcAttr{Env: env, Files: fds}) })
+	execute := func() (int, error) { return syscall.ForkExec(program, args, &syscall.ProcAttr{Env: env, Files: fds}) }
+	pid, err := fork(smallPages, func() (int, error) { return withNewKeyring(execute) })
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", program, err)
 	}
