@@ -355,6 +355,7 @@ func (a *Agent) coreConfig(info *v1.AgentInfo, version, endpoint, ip string) cor
 
 		WorkDir:      a.cfg.WorkDir,
 		MemDetected:  a.plan.MemDetected,
+		MaxTasks:     int32(cmp.Or(a.cfg.MaxTasks, a.machine.MaxTasks())),
 		Permit:       permitOf(a.cfg, a.machine.CPUs),
 		Environment:  a.cfg.ExecutorEnvironment,
 		LibmesosPath: a.cfg.LibmesosPath,

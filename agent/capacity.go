@@ -3,9 +3,12 @@ package agent
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"mezzo/agent/capacity"
 	"mezzo/agent/qos/disk"
@@ -25,10 +28,17 @@ func describeMachine(c Config) (capacity.Machine, error) {
 	if err != nil {
 		return capacity.Machine{}, err
 	}
+	mounts, err := node.MaxMounts(proc)
+	if err != nil {
+		return capacity.Machine{}, err
+	}
+	var files unix.Rlimit
+	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // it can't fail
 	disk, err := diskBytes(c.WorkDir)
 	return capacity.Machine{
 		CPUs: sample.CPUs, MemBytes: int64(sample.MemTotalBytes), HugePageBytes: int64(sample.HugePageBytes),
 		WatermarkBytes: int64(node.Watermark(proc, sample.MemTotalBytes)), Pids: pids, DiskBytes: int64(disk), Devices: c.Devices,
+		OpenFiles: int64(min(files.Cur, math.MaxInt32)), Mounts: mounts,
 	}, err
 }
 

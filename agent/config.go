@@ -33,6 +33,7 @@ type Config struct {
 	ContainerKeyFile string
 
 	Resources  string // as in resources.Parse; cpus, mem, disk and ports get defaults if omitted
+	MaxTasks   int    // limits the tasks with a reservation, and separately the borrowers; derived from the machine if 0
 	Attributes string // "rack:r1;zone:west"
 	// SharedPaths lists the mount points of storage that other agents have too, with commas between them.
 	SharedPaths string
@@ -164,6 +165,7 @@ func (c *Config) Validate() error {
 	check(c.AdvertiseIP == "" || net.ParseIP(c.AdvertiseIP) != nil, "advertise_ip %q is not an IP address", c.AdvertiseIP)
 	check(c.Port >= 0 && c.Port <= math.MaxUint16, "port %d must be between 0 and 65535", c.Port)
 	check(c.AdvertisePort >= 0 && c.AdvertisePort <= math.MaxUint16, "advertise_port %d must be between 0 and 65535", c.AdvertisePort)
+	check(c.MaxTasks >= 0 && c.MaxTasks <= math.MaxInt32, "max_tasks %d must be between 0 and %d", c.MaxTasks, math.MaxInt32)
 	check(c.Hostname != "", "hostname is empty and the machine has none")
 	check(filepath.IsAbs(c.WorkDir), "work_dir %q is not an absolute path", c.WorkDir)
 	check(slices.Contains([]string{RecoverReconnect, RecoverCleanup, RecoverShutdown, RecoverMoved}, c.Recover),

@@ -37,6 +37,8 @@ type Machine struct {
 	HugePageBytes  int64 // set aside as huge pages, whether a program uses them or not
 	WatermarkBytes int64 // the memory that the kernel tries to keep free
 	Pids           int64 // the processes and threads that the kernel allows
+	OpenFiles      int64 // the files that the agent may have open
+	Mounts         int64 // the mounts that the kernel allows in one namespace
 	DiskBytes      int64
 	Devices        map[string]int // by the name of their resource
 }
@@ -81,6 +83,21 @@ func PlanFor(flagValue string, m Machine) (Plan, error) {
 		total = total.Add(measured)
 	}
 	return Plan{Offer: total, MemDetected: !slices.Contains(listed, "mem")}, nil
+}
+
+// MaxTasks returns the default of --max_tasks. It stands for all that each container takes of the machine beside its resources. The limit
+// applies to owners and to borrowers separately, so the machine must have enough for twice as many containers.
+func (m Machine) MaxTasks() int {
+	const (
+		usual, perCPU = 2048, 8 // one team gets three quarters of that
+		// What one container takes, with some margin.
+		memBytes  = 2 * mib // in the kernel, the shim and the daemons
+		pids      = 4       // its init, its program, and threads of the shim
+		openFiles = 4       // in the agent, and in containerd
+		mounts    = 12      // in the host's namespace
+	)
+	containers := min(m.usableBytes()/memBytes, m.Caps(0).Pids/pids, m.OpenFiles/openFiles, m.Mounts/mounts)
+	return int(max(1, min(max(usual, perCPU*int64(m.CPUs)), containers/2)))
 }
 
 func (m Machine) usableBytes() int64 { return max(m.MemBytes-m.HugePageBytes, 0) }

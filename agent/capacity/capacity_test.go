@@ -16,7 +16,10 @@ import (
 func server(cpus int, memMiB int64) Machine {
 	const minFree = 66 * mib
 	mem := memMiB * mib
-	return Machine{CPUs: cpus, MemBytes: mem, WatermarkBytes: minFree + 2*max(minFree/4, mem/1000), Pids: min(mem/(128<<10), 1<<22)}
+	return Machine{
+		CPUs: cpus, MemBytes: mem, WatermarkBytes: minFree + 2*max(minFree/4, mem/1000), Pids: min(mem/(128<<10), 1<<22),
+		OpenFiles: 1 << 20, Mounts: 100_000,
+	}
 }
 
 // TestMachines has all amounts of memory in MiB.
@@ -46,6 +49,29 @@ func TestMachines(t *testing.T) {
 		got := [...]int64{tc.m.SystemBytes() / mib, p.Offer.MemBytes() / mib, caps.MemBytes / mib, isolator.DefaultPids(tc.m.CPUs)}
 		if want := [...]int64{tc.system, tc.offered, tc.cap, tc.threads}; got != want {
 			t.Errorf("%s: system, offer, cap and threads of a task are %v, want %v", tc.name, got, want)
+		}
+	}
+}
+
+func TestMaxTasks(t *testing.T) {
+	fewPids, fewFiles, fewMounts := server(16, 64<<10), server(16, 64<<10), server(16, 64<<10)
+	fewPids.Pids, fewFiles.OpenFiles, fewMounts.Mounts = 4096, 4096, 2400
+	for _, tc := range []struct {
+		name string
+		m    Machine
+		want int
+	}{
+		{"1 CPU, 1 GiB", server(1, 1024), 256},
+		{"4 CPUs, 16 GiB", server(4, 16<<10), 2048},
+		{"256 CPUs, 256 GiB", server(256, 256<<10), 2048},
+		{"512 CPUs, 2 TiB", server(512, 2<<20), 4096},
+		{"few processes", fewPids, 384},
+		{"few open files", fewFiles, 512},
+		{"few mounts", fewMounts, 100},
+		{"nothing", Machine{}, 1}, // 0 would mean no limit
+	} {
+		if got := tc.m.MaxTasks(); got != tc.want {
+			t.Errorf("%s: got %d, want %d", tc.name, got, tc.want)
 		}
 	}
 }

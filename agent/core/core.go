@@ -25,6 +25,7 @@ type Config struct {
 	Agent    *v1.AgentInfo   // the description that the agent registers with; includes its ID once it has one
 	Version  string          // the agent's version, sent in each Hello
 	Platform string          // that of the images that it runs, such as "linux/amd64"; sent in each Hello
+	MaxTasks int32           // the master enforces it; sent in each Hello
 	Address  string          // address of the agent's HTTP API, "ip:port"
 	IP       string          // address reported for tasks, which use the host's network
 	NewID    func() [16]byte // returns a unique ID for a container or a status update
@@ -242,6 +243,7 @@ func (c *Core) NextWake() (time.Time, bool) {
 // shortened if it would be too large for the master.
 func (c *Core) Hello() *link.Hello {
 	h := &link.Hello{Agent: c.agent, Version: c.cfg.Version, Platform: c.cfg.Platform, Address: c.cfg.Address, Capabilities: capabilities()}
+	h.MaxTasks = c.cfg.MaxTasks
 	for _, f := range c.frameworks {
 		h.Frameworks = append(h.Frameworks, f.info)
 		if f.removed { // The agent will not report the end of its tasks and executors, so no master may learn of them.

@@ -183,6 +183,8 @@ func commonAgentFlags(s *flags.Set, c *agent.Config) {
 	s.String(&c.Resources, "resources",
 		"Resources to offer, as \"cpus:4;mem:1024;ports:[31000-32000]\" or JSON. The agent measures CPUs, "+
 			"memory, disk and ports that you don't list. \"cpus:0\" offers none.")
+	s.Int(&c.MaxTasks, "max_tasks",
+		"Most tasks to run at once, besides as many preemptible ones. 0 derives the number from the machine: usually 2048, or 8 for each CPU.")
 	s.String(&c.Attributes, "attributes",
 		"Attributes of this machine for frameworks to see in offers, as \"rack:r1;zone:west\".")
 	s.String(&c.SharedPaths, "shared_paths",

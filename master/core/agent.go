@@ -96,6 +96,8 @@ type agent struct {
 	Agent
 	// work contains the agent's tasks and executors.
 	work workload.Agent
+	// maxTasks is the agent's --max_tasks, or 0 if it has reported none.
+	maxTasks int32
 	// lacksMesosBridge is true if the agent has reported that it has no CNI network named request.MesosBridge.
 	lacksMesosBridge bool
 	// endedFrameworks lists the frameworks that the agent reported in its last Hello although the

@@ -251,6 +251,7 @@ func helloCommand(w *world, d *datadriven.TestData) {
 		Address:    a.text("address", name+":5051"),
 		Generation: uint32(a.number("generation", 0)),
 		Beats:      a.has("beats"),
+		MaxTasks:   int32(a.number("max_tasks", 0)),
 	}
 	if id := a.text("id", ""); id != "" {
 		hello.Agent.Id = w.agentID(id)

@@ -282,6 +282,7 @@ func (c *Core) connectAgent(a *agent, conn ConnID, h *hello) {
 	a.url = agentURL(&a.Agent)
 	a.Capabilities, a.Total = h.GetCapabilities(), h.total
 	a.Lends = false
+	a.maxTasks = max(0, h.GetMaxTasks())
 	c.logQuarantined(quarantinedReservations(a.ID, a.Total))
 	a.conn = conn
 	a.Connected = true

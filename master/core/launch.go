@@ -55,9 +55,7 @@ func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
 	l := &launch{infos: []*v1.TaskInfo{info}, executor: info.Executor}
 	acc.resolveMesosBridge(l)
 	if err := acc.checkLaunch(c, l); err != nil {
-		refusal := taskError(v1.TaskStatus_REASON_TASK_INVALID, errs.Text(err))
-		refusal.Code = reasons.Of(err)
-		c.refuseTasks(acc.framework, l.infos, refusal)
+		c.refuseTasks(acc.framework, l.infos, refusalOf(v1.TaskStatus_REASON_TASK_INVALID, err))
 		return
 	}
 	if l.runsIn != nil {
@@ -68,6 +66,17 @@ func (c *Core) launchTask(acc *acceptance, info *v1.TaskInfo) {
 		run.LeaseFromMillis = acc.agent.uptime
 	}
 	c.launch(acc, l, &link.FromMaster{Message: &link.FromMaster_RunTask{RunTask: run}})
+}
+
+// refusalOf returns the outcome of a launch that has failed its check. A full agent is no fault of the task, so the framework gets the
+// same answer as for a rescinded offer, and launches again.
+func refusalOf(ifInvalid v1.TaskStatus_Reason, err error) workload.Outcome {
+	refusal := taskError(ifInvalid, errs.Text(err))
+	refusal.Code = reasons.Of(err)
+	if errors.Is(err, workload.ErrAgentFull) {
+		refusal.State, refusal.Reason = v1.TaskState_TASK_DROPPED, v1.TaskStatus_REASON_INVALID_OFFERS
+	}
+	return refusal
 }
 
 // grantOf returns what the container of a task may use.
@@ -84,8 +93,8 @@ func (c *Core) launchGroup(acc *acceptance, op *v1.Offer_Operation_LaunchGroup) 
 		err = acc.checkLaunch(c, l)
 	}
 	if err != nil {
-		refusal := taskError(v1.TaskStatus_REASON_TASK_GROUP_INVALID, "task group: "+errs.Text(err))
-		refusal.Code = reasons.Of(err)
+		refusal := refusalOf(v1.TaskStatus_REASON_TASK_GROUP_INVALID, err)
+		refusal.Message = "task group: " + refusal.Message
 		c.refuseTasks(acc.framework, l.infos, refusal)
 		return
 	}
@@ -220,6 +229,9 @@ func (acc *acceptance) checkLaunch(c *Core, l *launch) error {
 	}
 	// Enforce the limits on the number and total size of the account's tasks.
 	if err := workload.CheckLoad(acc.framework.Work, &acc.agent.work, addedExecutor, acc.secrets[l.infos[0]], l.sizes); err != nil {
+		return err
+	}
+	if err := workload.CheckContainers(acc.framework.Work, &acc.agent.work, acc.agent.maxTasks, l.runsIn, l.used); err != nil {
 		return err
 	}
 	return acc.checkRoutes(l)

@@ -63,6 +63,10 @@ func (c *Core) sendOffers(list []allocator.Offer) {
 			RestartsOnly: condition.RestartsOnly(a.Conditions),
 			StatedOnly:   a.statedSizesOnly && f.Has(v1.FrameworkInfo_Capability_REVOCABLE_RESOURCES),
 		}
+		if a.maxTasks > 0 && f.Has(v1.FrameworkInfo_Capability_GAP_OFFERS) { // Mesos's frameworks may refuse unknown fields.
+			most := workload.MostContainers(f.Work, &a.work, a.maxTasks)
+			o.MaxTasks, o.MaxRevocableTasks = new(uint32(most.Owners)), new(uint32(most.Borrowers))
+		}
 		o.Account, o.Size = c.alloc.SizeOf(allocated)
 		c.offers.Add(c.now, o, &f.Offers, &a.offers)
 		if o.Gap {

@@ -303,6 +303,9 @@ func eventText(ev *scheduler.Event) string {
 				fmt.Fprintf(&b, " for %s", o.GetAllocationInfo().GetRole())
 			}
 			b.WriteString(unavailabilityText(o.GetUnavailability()) + gangText(o))
+			if o.MaxTasks != nil {
+				fmt.Fprintf(&b, ", up to %d tasks and %d borrowers", o.GetMaxTasks(), o.GetMaxRevocableTasks())
+			}
 		}
 		return b.String()
 	case scheduler.Event_GANGS:

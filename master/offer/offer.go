@@ -39,6 +39,8 @@ type Offer struct {
 	RestartsOnly   bool               // see condition.RestartsOnly
 	StatedOnly     bool               // see v1.Offer.StatedSizesOnly
 
+	MaxTasks, MaxRevocableTasks *uint32 // as in v1.Offer; may be nil
+
 	number uint64        // sequence number, in order of creation
 	expiry *timers.Timer // nil if offers don't expire
 	// framework and agent hold all outstanding offers of this offer's framework and agent. Both
@@ -64,6 +66,7 @@ func (o *Offer) protoWith(list []*v1.Resource) *v1.Offer {
 		Resources:      list,
 		ExecutorIds:    o.Executors,
 	}
+	p.MaxTasks, p.MaxRevocableTasks = o.MaxTasks, o.MaxRevocableTasks
 	if o.RestartsOnly {
 		p.RestartsOnly = new(true)
 	}

@@ -16,15 +16,21 @@ import (
 type load struct {
 	count, bytes int
 	memory       int64
+	containers   Containers // unlike the other fields, this counts a task only while it is live
 }
 
 func (l load) add(o load) load {
-	return load{l.count + o.count, l.bytes + o.bytes, l.memory + o.memory}
+	return load{l.count + o.count, l.bytes + o.bytes, l.memory + o.memory, l.containers.plus(o.containers)}
 }
-func (l load) negated() load { return load{-l.count, -l.bytes, -l.memory} }
+func (l load) negated() load { return load{-l.count, -l.bytes, -l.memory, l.containers.negated()} }
 
-func (t *Task) load() load     { return load{1, t.Bytes + t.escapeBytes, t.infoMemory + t.statusMemory} }
-func (x *Executor) load() load { return loadOf(x.Size) }
+func (t *Task) load() load {
+	return load{1, t.Bytes + t.escapeBytes, t.infoMemory + t.statusMemory, t.containers()}
+}
+
+func (x *Executor) load() load {
+	return loadOf(x.Size).add(load{containers: containerWith(x.Resources)})
+}
 
 // Footprint estimates the bytes of memory that the task takes.
 func (t *Task) Footprint() int64 { return t.load().memory }
@@ -33,7 +39,9 @@ func (t *Task) Footprint() int64 { return t.load().memory }
 func (x *Executor) Footprint() int64 { return x.load().memory }
 
 // loadOf returns the load of one description.
-func loadOf(s bounds.Size) load { return load{1, s.Bytes + s.EscapeBytes(), ledger.FootprintOfSize(s)} }
+func loadOf(s bounds.Size) load {
+	return load{count: 1, bytes: s.Bytes + s.EscapeBytes(), memory: ledger.FootprintOfSize(s)}
+}
 
 // statusMemory estimates the memory of a task's statuses.
 func statusMemory(list []*v1.TaskStatus) (bytes int64) {

@@ -44,6 +44,7 @@ type Task struct {
 
 	infoMemory, statusMemory int64 // what its account pays for the description, and for Statuses
 	escapeBytes              int   // bounds.Size.EscapeBytes of its description
+	inCustomExecutor         bool  // it has no container of its own; Tracker.Add sets this
 }
 
 // NewTask returns a task in TASK_STAGING. The caller must have validated info. size is that of info before the master normalized

@@ -293,6 +293,7 @@ func (t *Tracker) Add(task *Task) {
 		task.Info.Statuses = nil
 		task.infoMemory = ledger.Footprint(task.Info, proto.Size(task.Info))
 	}
+	task.inCustomExecutor = a.Executor(f.id, ids.ExecutorID(task.Info.GetExecutorId().GetValue())).isCustom()
 	t.memory.removeUnreachable(f, task.ID)
 	f.agents[a.id] = true
 	t.replace(a, task)
@@ -306,8 +307,11 @@ func (t *Tracker) Add(task *Task) {
 // replace stores task in its agent and its framework, overwriting any earlier version.
 func (t *Tracker) replace(a *Agent, task *Task) {
 	f := t.frameworks[task.Framework]
-	if old := a.tasks[task.key()]; old != nil && old.statusMemory != task.statusMemory {
-		t.addLoad(a, f, load{memory: task.statusMemory - old.statusMemory})
+	if old := a.tasks[task.key()]; old != nil {
+		change := load{memory: task.statusMemory - old.statusMemory, containers: task.containers().plus(old.containers().negated())}
+		if change != (load{}) {
+			t.addLoad(a, f, change)
+		}
 	}
 	a.tasks[task.key()] = task
 	f.tasks.Set(task.ID, task)

@@ -109,6 +109,7 @@ type update struct {
 }
 
 type machine struct {
+	maxTasks    *uint32       // what its offers allow the team, for owners and for borrowers; nil for no limit
 	statedOnly  bool          // it lends by stated sizes
 	skew        time.Duration // how far its clock is ahead
 	setup       time.Duration // what it reports as labels.Times.Setup
@@ -402,6 +403,7 @@ func (w *world) launch(l effect.Launch, m *machine) {
 	if unmet := constraint.Of(&l.Spec.Placement).Unmet(&constraint.Agent{Host: m.host, Zone: m.zone}); unmet != "" {
 		w.fatalf("%s fails the constraint %s", p.name(), unmet)
 	}
+	w.checkTaskLimit(p)
 	if l.OneOff && !w.launchOneOff(p) {
 		return
 	}
@@ -615,7 +617,7 @@ func (w *world) offer(m *machine, q resources.Quantities) *v1.Offer {
 		Id: &v1.OfferID{Value: new(fmt.Sprint("o", w.offers))}, AgentId: &v1.AgentID{Value: proto.String(m.id)}, Hostname: &m.host,
 		Attributes: m.attributes(), Resources: resourcesOf(q), Unavailability: m.unavailability(),
 		Url: &v1.URL{Address: &v1.Address{Port: proto.Int32(5051 + m.portsMoved)}}, RestartsOnly: new(len(m.conditions) > 0),
-		StatedSizesOnly: &m.statedOnly,
+		StatedSizesOnly: &m.statedOnly, MaxTasks: m.maxTasks, MaxRevocableTasks: m.maxTasks,
 	}
 }
 

@@ -240,8 +240,13 @@ type Offer struct {
 	// mezzo's own. Set if the agent does not lend by measured usage. A task on its revocable resources should then ask for all
 	// that it may use.
 	StatedSizesOnly *bool `protobuf:"varint,1006,opt,name=stated_sizes_only,json=statedSizesOnly" json:"stated_sizes_only,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// mezzo's own, for a framework with GAP_OFFERS. How many tasks and executors without revocable resources the framework may have on
+	// the agent, including those that it has. The tasks of a custom executor don't count. Unset if the agent has no such limit.
+	MaxTasks *uint32 `protobuf:"varint,1007,opt,name=max_tasks,json=maxTasks" json:"max_tasks,omitempty"`
+	// mezzo's own. The same for tasks and executors with revocable resources.
+	MaxRevocableTasks *uint32 `protobuf:"varint,1008,opt,name=max_revocable_tasks,json=maxRevocableTasks" json:"max_revocable_tasks,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Offer) Reset() {
@@ -384,6 +389,20 @@ func (x *Offer) GetStatedSizesOnly() bool {
 		return *x.StatedSizesOnly
 	}
 	return false
+}
+
+func (x *Offer) GetMaxTasks() uint32 {
+	if x != nil && x.MaxTasks != nil {
+		return *x.MaxTasks
+	}
+	return 0
+}
+
+func (x *Offer) GetMaxRevocableTasks() uint32 {
+	if x != nil && x.MaxRevocableTasks != nil {
+		return *x.MaxRevocableTasks
+	}
+	return 0
 }
 
 // InverseOffer asks a framework to leave an agent before maintenance. By accepting, the
@@ -1388,7 +1407,7 @@ var File_mesos_v1_offer_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\n" +
-	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\xac\x18\n" +
+	"\x14mesos/v1/offer.proto\x12\bmesos.v1\x1a\x11mesos/v1/id.proto\x1a\x12mesos/v1/net.proto\x1a\x13mesos/v1/node.proto\x1a\x17mesos/v1/resource.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\"\xfb\x18\n" +
 	"\x05Offer\x12!\n" +
 	"\x02id\x18\x01 \x02(\v2\x11.mesos.v1.OfferIDR\x02id\x128\n" +
 	"\fframework_id\x18\x02 \x02(\v2\x15.mesos.v1.FrameworkIDR\vframeworkId\x12,\n" +
@@ -1408,7 +1427,9 @@ const file_mesos_v1_offer_proto_rawDesc = "" +
 	"\x03gap\x18\xea\a \x01(\v2\x16.mesos.v1.DurationInfoR\x03gap\x12>\n" +
 	"\x11awaited_agent_ids\x18\xeb\a \x03(\v2\x11.mesos.v1.AgentIDR\x0fawaitedAgentIds\x12$\n" +
 	"\rrestarts_only\x18\xed\a \x01(\bR\frestartsOnly\x12+\n" +
-	"\x11stated_sizes_only\x18\xee\a \x01(\bR\x0fstatedSizesOnly\x1a\x9e\x12\n" +
+	"\x11stated_sizes_only\x18\xee\a \x01(\bR\x0fstatedSizesOnly\x12\x1c\n" +
+	"\tmax_tasks\x18\xef\a \x01(\rR\bmaxTasks\x12/\n" +
+	"\x13max_revocable_tasks\x18\xf0\a \x01(\rR\x11maxRevocableTasks\x1a\x9e\x12\n" +
 	"\tOperation\x122\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1e.mesos.v1.Offer.Operation.TypeR\x04type\x128\n" +
 	"\x06launch\x18\x02 \x01(\v2 .mesos.v1.Offer.Operation.LaunchR\x06launch\x12;\n" +

@@ -870,7 +870,9 @@ type Hello struct {
 	// The agent has no CNI network named mesos-bridge, so the master replaces that name with mezzo in launches.
 	LacksMesosBridge bool `protobuf:"varint,163,opt,name=lacks_mesos_bridge,json=lacksMesosBridge,proto3" json:"lacks_mesos_bridge,omitempty"`
 	// The platform of the images that the agent runs, such as "linux/amd64".
-	Platform      string `protobuf:"bytes,170,opt,name=platform,proto3" json:"platform,omitempty"`
+	Platform string `protobuf:"bytes,170,opt,name=platform,proto3" json:"platform,omitempty"`
+	// The agent's --max_tasks; 0 if it has no such limit.
+	MaxTasks      int32 `protobuf:"varint,180,opt,name=max_tasks,json=maxTasks,proto3" json:"max_tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1057,6 +1059,13 @@ func (x *Hello) GetPlatform() string {
 		return x.Platform
 	}
 	return ""
+}
+
+func (x *Hello) GetMaxTasks() int32 {
+	if x != nil {
+		return x.MaxTasks
+	}
+	return 0
 }
 
 // HelloPart is a piece of a Hello that is too large for one message. The master
@@ -3232,7 +3241,7 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"\x04mark\x18P \x01(\v2\x13.mezzo.link.v1.MarkH\x00R\x04mark\x12/\n" +
 	"\x06access\x18d \x01(\v2\x15.mezzo.link.v1.AccessH\x00R\x06access\x122\n" +
 	"\x06routes\x18\xa0\x01 \x01(\v2\x17.mezzo.routes.v1.UpdateH\x00R\x06routesB\t\n" +
-	"\amessage\"\xd3\a\n" +
+	"\amessage\"\xf1\a\n" +
 	"\x05Hello\x12)\n" +
 	"\x05agent\x18\x01 \x01(\v2\x13.mesos.v1.AgentInfoR\x05agent\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -3263,7 +3272,8 @@ const file_wire_link_link_proto_rawDesc = "" +
 	"\x10machine_networks\x18\xa1\x01 \x03(\v2\x17.mezzo.routes.v1.PrefixR\x0fmachineNetworks\x120\n" +
 	"\x06tunnel\x18\xa2\x01 \x01(\v2\x17.mezzo.routes.v1.TunnelR\x06tunnel\x12-\n" +
 	"\x12lacks_mesos_bridge\x18\xa3\x01 \x01(\bR\x10lacksMesosBridge\x12\x1b\n" +
-	"\bplatform\x18\xaa\x01 \x01(\tR\bplatform\"K\n" +
+	"\bplatform\x18\xaa\x01 \x01(\tR\bplatform\x12\x1c\n" +
+	"\tmax_tasks\x18\xb4\x01 \x01(\x05R\bmaxTasks\"K\n" +
 	"\tHelloPart\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.mezzo.link.v1.HelloR\x05hello\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\"\xeb\x02\n" +

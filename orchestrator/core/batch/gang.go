@@ -159,14 +159,22 @@ func (g ranks) launch(size sizing.Size) {
 	first := g.all[0]
 	needs := first.Current.Needs(size)
 	var places []*state.Node
+	crowded := false // an agent has the resources for another rank, but too many tasks
 	for _, n := range first.Store.Cluster.Offered {
 		free, most := n.Free, cmp.Or(g.Gang.PerAgent, len(g.all))
 		charge := n.Charge(needs)
 		for i := 0; i < most && free.Contains(charge) && placement.Eligible(first.Current, n); i++ {
+			if n.Places(size, i+1) <= i {
+				crowded = true
+				break
+			}
 			free, places = free.Minus(charge), append(places, n)
 		}
 	}
 	if len(places) < len(g.all) {
+		if crowded {
+			g.queue.gangs.noteCrowded(first)
+		}
 		return
 	}
 	peers := make([]string, len(g.all))

@@ -48,6 +48,7 @@ type gangScheduler struct {
 	made        int                             // how many asks there have been
 	ahead       string                          // the ID of a job for which gangs of a lower priority wait, or empty
 	repeatAt    time.Time                       // when to send requested again; zero unless the master has refused it
+	crowded     map[*job]time.Time              // by rank 0: until when a gang's request respects the agents' --max_tasks; see noteCrowded
 	feasible    feasibilityCache                // knows which agents suit the gangs, and the jobs before them
 
 	// These fields are empty after each Flush.
@@ -160,10 +161,20 @@ func (q *Queue) ReportBorrowing(moves bool) {
 	}
 }
 
+// noteCrowded records that the agents which the allocator has chosen for a gang can't run so many more tasks. The next requests avoid
+// that, but only for a while, because only new offers show that the tasks of other teams have ended.
+func (g *gangScheduler) noteCrowded(first *job) {
+	if g.crowded == nil {
+		g.crowded = map[*job]time.Time{}
+	}
+	g.crowded[first] = first.Store.Now.Add(effect.RefuseFor)
+}
+
 // requestGangs sets Effects.RequestGangs if the list of the gangs that may start has changed.
 func (q *Queue) requestGangs() {
 	g := &q.gangs
 	maps.DeleteFunc(g.passed, func(o *job, _ bool) bool { return o.Removed || !o.wantsRoom() || o.Current.Preemptible() })
+	maps.DeleteFunc(g.crowded, func(o *job, until time.Time) bool { return o.Removed || !q.store.Now.Before(until) })
 	if len(g.waiting)+len(g.passed)+len(g.requested)+len(g.feasible.latest) == 0 {
 		return
 	}
@@ -184,6 +195,16 @@ func (q *Queue) requestGangs() {
 				delete(g.passed, o)
 			}
 			if agents += len(r.Agents); len(r.Agents) == 0 || agents > maxGangAgents {
+				continue
+			}
+		}
+		if until, crowded := g.crowded[o]; crowded {
+			o.RequeueAt(until)
+			if r.Agents == nil {
+				r.Agents = q.placer.EligibleAgents(o.Current, maxAgentsOfGang)
+				agents += len(r.Agents)
+			}
+			if agents > maxGangAgents || !q.placer.LimitToPlaces(&r, g.waiting[o]) {
 				continue
 			}
 		}
@@ -348,6 +369,8 @@ func (g *gangScheduler) waitsFor(first *job) string {
 		return "capacity for all ranks: " + a.status
 	case a != nil:
 		return "capacity for all ranks"
+	case !g.crowded[first].IsZero():
+		return "agents whose --max_tasks allows the team all ranks"
 	case found != nil && len(found.agents) == 0:
 		return "an agent that meets its constraints and has its shared paths"
 	case g.ahead != "":

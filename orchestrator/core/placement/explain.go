@@ -157,7 +157,7 @@ func (p *Placer) Waiting(sl state.Slot) api.WaitingTask {
 	}
 	followsData := anchor != nil || len(r.members) > 1
 	costsDiffer := v.Spec.Task.Size.Cores() > 0 && len(p.store.Cluster.CoreCosts) > 1
-	explainsItself := followsData || costsDiffer || p.lacksHealthyAgent(r)
+	explainsItself := followsData || costsDiffer || p.lacksHealthyAgent(r) || p.store.Cluster.AnyCrowded(r.Size)
 	if why := p.WhyAvoiding(&sl); why != "" {
 		w.Why = "it waits for " + why
 	} else if explainsItself || Selective(v) || r.mindsNeighbours() {

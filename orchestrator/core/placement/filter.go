@@ -194,6 +194,7 @@ var chain = []struct {
 	{suitability, (*request).checkGroup},
 	{capacity, (*request).checkSize},
 	{capacity, (*request).checkQuota},
+	{capacity, (*request).checkPlace},
 	{capacity, (*request).checkFree},
 }
 
@@ -407,6 +408,19 @@ func (r *request) checkQuota(n *state.Node) Reason {
 	k := &r.store().Cluster
 	if name := k.OverQuota(n.Charge(r.needs)); name != "" {
 		return noRoom("the team's quota of " + state.AmountText(name, k.Quota.Limit[name]) + " is used up")
+	}
+	return Reason{}
+}
+
+// hasPlace reports whether the agent's limit on the number of tasks allows the task. One that stops its predecessor first takes that
+// task's place.
+func (r *request) hasPlace(n *state.Node) bool {
+	return n.HasPlace(r.Size) || r.Kind == state.WantRoom && r.Old.Node == n && r.Old.Borrows() == r.Size.Borrows()
+}
+
+func (r *request) checkPlace(n *state.Node) Reason {
+	if !r.hasPlace(n) {
+		return noRoom("runs as many tasks as its --max_tasks allows the team")
 	}
 	return Reason{}
 }

@@ -43,13 +43,13 @@ func (p *Placer) Launch(sl *state.Slot, v *state.Version, size sizing.Size, n *s
 
 // placePull launches the task that a slot wants for its pull, if an offer has room.
 func (p *Placer) placePull(sl *state.Slot) {
-	w, needs := sl.Want, state.PullNeeds()
+	w := sl.Want
 	nodes := []*state.Node{w.Old.Node}
 	if w.Elsewhere {
 		nodes = append(nodes, p.store.Cluster.Offered...)
 	}
 	i := slices.IndexFunc(nodes, func(n *state.Node) bool {
-		return n.Offers(needs) && n.Verdict == state.Present && !n.TakesOnlyRestarts() && KnownEligible(w.Version, n)
+		return n.FitsPull() && n.Verdict == state.Present && !n.TakesOnlyRestarts() && KnownEligible(w.Version, n)
 	})
 	if i < 0 {
 		return

@@ -142,6 +142,9 @@ func (x *search) placeTask(sl *state.Slot) {
 	case w.Kind == state.WantRoom:
 		needs := n.Charge(w.Version.Needs(size))
 		n.Take(needs) // so that the next slot does not count on the same room
+		if w.Old.Node != n {
+			n.KeepPlace(size)
+		}
 		x.store.ReviveOffers()
 		sl.ClearWant()
 		sl.MakeRoom(w, n, needs, "its replacement has free capacity")
@@ -202,7 +205,7 @@ func (r *request) fits(n *state.Node) bool {
 	if r.Kind == state.WantRoom && r.Old.Node == n {
 		free = free.Add(r.Old.Needs)
 	}
-	return r.withRoomOfGroup(n, free).Contains(n.Charge(r.needs)) && r.passes(n, suitability)
+	return r.withRoomOfGroup(n, free).Contains(n.Charge(r.needs)) && r.hasPlace(n) && r.passes(n, suitability)
 }
 
 // demand returns the resources that an offer must have for the slot. The first task of services that share volumes
@@ -275,7 +278,7 @@ func (r *request) worthWaitingFor(n *state.Node, replicas int) bool {
 	if limit := r.Version.Spec.Placement.MaxPerAgent; limit > 0 && replicas >= limit {
 		return false
 	}
-	return len(n.Launches) == 0 && n.Total.Contains(n.Used.Add(n.Charge(r.needs))) && r.passes(n, availability|suitability)
+	return len(n.Launches) == 0 && r.hasPlace(n) && n.Total.Contains(n.Used.Add(n.Charge(r.needs))) && r.passes(n, availability|suitability)
 }
 
 // Candidates returns all agents in the order of their IDs, with the replicas of a service that stay on them. The result is valid

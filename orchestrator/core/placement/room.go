@@ -1,6 +1,8 @@
 package placement
 
 import (
+	"slices"
+
 	"mezzo/api/mesos/resources"
 	"mezzo/orchestrator/core/state"
 )
@@ -23,7 +25,15 @@ func (p *Placer) withhold(sl *state.Slot) {
 		}
 		p.withheld[sl] = needs.Minus(needs.Minus(n.Free))
 		n.Take(needs)
+		if needsPlace(sl, n) {
+			n.KeepPlace(sl.Reserved)
+		}
 	}
+}
+
+// needsPlace reports whether a slot has no task that holds its place among the tasks of an agent.
+func needsPlace(sl *state.Slot, n *state.Node) bool {
+	return !slices.ContainsFunc(sl.Tasks, func(t *state.Task) bool { return t.Node == n })
 }
 
 // release gives a slot's room back to the offers, if the slot wants to start its next task now. It reports whether it did.
@@ -33,6 +43,9 @@ func (p *Placer) release(sl *state.Slot) bool {
 		return false
 	}
 	n.Free = n.Free.Add(p.withheld[sl])
+	if needsPlace(sl, n) {
+		n.ReleasePlace(sl.Reserved)
+	}
 	delete(p.withheld, sl)
 	return true
 }

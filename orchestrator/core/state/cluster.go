@@ -50,6 +50,8 @@ type Cluster struct {
 	// Allocated is the ByAgent map of the latest event.Allocated. All teams share the map, so it must not be
 	// modified.
 	Allocated map[string]resources.Quantities
+	// crowded contains the agents on which the team had as many tasks as it may have, when it last answered their offers.
+	crowded map[*Node]bool
 	// unread contains the IDs of the registered agents whose inventories this leader has not read yet.
 	unread map[string]bool
 	// expected is the first agent that is not lost and whose inventory this leader lacks, or nil.
@@ -113,6 +115,8 @@ type Node struct {
 
 	Tasks map[*Task]bool       // this team's tasks on the agent, including lost ones
 	Used  resources.Quantities // the sum of Task.Needs over Tasks
+	// owners counts the tasks with a reservation, and borrowers the others. See tasklimit.go.
+	owners, borrowers taskCount
 
 	// AddOffers appends to offers. During a Flush, AddLaunch and AddResize append to the other three fields, and
 	// AnswerOffers then clears all four.
@@ -292,6 +296,7 @@ func (st *Store) SetAgents(list *master.Response_GetAgents) {
 		if state == Unlisted && len(n.Tasks) == 0 {
 			st.Inventory.remove(n.ID)
 			delete(k.Nodes, n.ID)
+			delete(k.crowded, n)
 			k.list = nil
 		}
 	}

@@ -102,6 +102,7 @@ func (st *Store) AddOffers(offers []*v1.Offer) {
 		if hasKind(o, true /* revocable */) {
 			n.StatedSizesOnly = o.GetStatedSizesOnly()
 		}
+		n.noteTaskLimits(o)
 		n.offers = append(n.offers, o)
 		n.Free = n.Free.Add(Plain(o.GetResources()))
 		if hasKind(o, false /* revocable */) {
@@ -138,6 +139,8 @@ func (k *Cluster) dropOffers() {
 			n.Free = n.earlierFree
 		}
 		n.offers, n.Launches, n.launched, n.resizes, n.earlierFree = nil, nil, nil, nil, nil
+		n.owners.kept, n.borrowers.kept = 0, 0
+		k.noteCrowded(n)
 	}
 	k.Offered = nil
 }

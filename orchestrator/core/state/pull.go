@@ -19,6 +19,9 @@ func PullNeeds() resources.Quantities {
 	}
 }
 
+// FitsPull reports whether the agent's offers have capacity for a task of PullSize.
+func (n *Node) FitsPull() bool { return n.Offers(PullNeeds()) && n.HasPlace(PullSize) }
+
 // Pull downloads an image to an agent before an update or a move stops the old task. A wrong image name then stops
 // nothing, and the download does not add to the downtime. The download runs as a small task of its own.
 //
@@ -39,7 +42,7 @@ type Pull struct {
 // Waits reports whether the pull needs an offer.
 func (u *Pull) Waits() bool { return u.Task == nil && !u.Done }
 
-// Launch starts the task that pulls the image of v on the agent n. The agent's offers must cover PullNeeds.
+// Launch starts the task that pulls the image of v on the agent n. n.FitsPull must hold.
 func (u *Pull) Launch(v *Version, n *Node) {
 	sl, s := u.Slot, u.Slot.Service
 	t := &Task{Slot: sl, Version: v, Node: n, Needs: PullNeeds(), TaskRecord: TaskRecord{
@@ -48,6 +51,7 @@ func (u *Pull) Launch(v *Version, n *Node) {
 	}}
 	u.Task = t
 	s.Store.Pulls[t.ID] = u
+	n.KeepPlace(PullSize)
 	n.AddLaunch(t).Pull = true
 }
 

@@ -218,6 +218,7 @@ func (t *Task) attach(sl *Slot, v *Version, n *Node) {
 	store.Tasks[t.ID] = t
 	v.Tasks++
 	n.Tasks[t] = true
+	n.countOf(t.Size).has++
 	n.Used = n.Used.Add(t.Needs)
 	t.countShare(store.Shares.Add)
 	if sl.Service.LearnsSize(v) {
@@ -245,6 +246,7 @@ func (t *Task) Forget() {
 	}
 	t.Version.Tasks--
 	delete(t.Node.Tasks, t)
+	t.Node.countOf(t.Size).has--
 	t.Node.Used = t.Node.Used.Minus(t.Needs)
 	t.countShare(st.Shares.End)
 	st.Compaction.Removed(2)

@@ -201,7 +201,7 @@ func (m *Mover) UseOffers() {
 			continue
 		}
 		for _, u := range a.pulls {
-			if u.Waits() && a.target.Offers(state.PullNeeds()) {
+			if u.Waits() && a.target.FitsPull() {
 				u.Launch(u.Version, a.target)
 			}
 		}
