@@ -63,6 +63,9 @@ func inputCall(id *v1.ContainerID) *agent.Call {
 	}}
 }
 
+// maxRelayedBytes is the size of the largest message to a stream's client. It exceeds that of a usual frame, which would else need two.
+const maxRelayedBytes = 64 << 10
+
 // relayStream turns r into a WebSocket, and copies bytes between that and the far end of a stream, which it closes.
 func (s *Server) relayStream(w http.ResponseWriter, r *http.Request, far net.Conn) {
 	defer far.Close()
@@ -80,7 +83,7 @@ func (s *Server) relayStream(w http.ResponseWriter, r *http.Request, far net.Con
 			_, _ = far.Write(message) // the loop below notices an end that has gone
 		})
 	}()
-	for buffer := make([]byte, 32<<10); ; {
+	for buffer := make([]byte, maxRelayedBytes); ; {
 		n, err := far.Read(buffer)
 		if err != nil {
 			return

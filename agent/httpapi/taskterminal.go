@@ -139,7 +139,7 @@ func forwardKeys(client *webSocket, sess *session.Session) {
 				return
 			}
 			select {
-			case pending <- message:
+			case pending <- bytes.Clone(message):
 			case <-client.ctx.Done():
 			}
 		}

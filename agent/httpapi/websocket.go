@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -54,15 +55,18 @@ func acceptSocket(w http.ResponseWriter, r *http.Request, unsent *ledger.Shared)
 	return s
 }
 
-// receive passes the client's messages to handle until the connection ends, and then ends s.ctx.
+// receive passes the client's messages to handle until the connection ends, and then ends s.ctx. handle must not keep a message.
 func (s *webSocket) receive(handle func(kind websocket.MessageType, message []byte)) {
 	defer s.cancel()
-	for {
-		kind, message, err := s.conn.Read(context.WithoutCancel(s.ctx)) // close ends it, after the last message
+	for message := new(bytes.Buffer); ; message.Reset() {
+		kind, r, err := s.conn.Reader(context.WithoutCancel(s.ctx)) // close ends it, after the last message
+		if err == nil {
+			_, err = message.ReadFrom(r)
+		}
 		if err != nil {
 			return
 		}
-		handle(kind, message)
+		handle(kind, message.Bytes())
 	}
 }
 

@@ -9,13 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"sync"
 	"time"
-
-	"github.com/coder/websocket"
 
 	"mezzo/api/mezzo/web"
 	"mezzo/client"
@@ -189,12 +186,10 @@ func (s *Stream) dial(ctx context.Context, addr string) (io.ReadWriteCloser, err
 	if s.isCommand {
 		target = "ws://" + addr + web.ExecPath
 	}
-	conn, resp, err := websocket.Dial(ctx, target, &websocket.DialOptions{
-		HTTPClient: s.HTTP, HTTPHeader: http.Header{web.StreamKeyHeader: {s.Key}},
-	})
+	conn, resp, err := dialSocket(ctx, *s.HTTP, target, http.Header{web.StreamKeyHeader: {s.Key}}, s.Answered)
 	switch {
 	case err == nil:
-		return &socket{websocket.NetConn(context.Background(), conn, websocket.MessageBinary), conn, s.Answered}, nil
+		return conn, nil
 	case resp != nil && resp.StatusCode >= http.StatusMultipleChoices:
 		return nil, httpcall.Refused(resp)
 	}
@@ -204,24 +199,6 @@ func (s *Stream) dial(ctx context.Context, addr string) (io.ReadWriteCloser, err
 	}
 	return nil, cmp.Or(context.Cause(ctx), err)
 }
-
-// socket is a WebSocket as a byte stream.
-type socket struct {
-	net.Conn
-	ws       *websocket.Conn
-	answered func() // may be nil
-}
-
-func (s *socket) Read(b []byte) (int, error) {
-	n, err := s.Conn.Read(b)
-	if n > 0 && s.answered != nil {
-		s.answered()
-	}
-	return n, err
-}
-
-// Close does not wait for the agent, which may be silent.
-func (s *socket) Close() error { return s.ws.CloseNow() }
 
 // copyOutput writes the task's output, and returns nil after its last byte.
 func (s *Stream) copyOutput() error {

@@ -316,3 +316,33 @@ func TestStreamWriters(t *testing.T) {
 		})
 	}
 }
+
+// countedWrites counts the writes to a connection.
+type countedWrites struct {
+	io.ReadWriteCloser
+	count *atomic.Int32
+}
+
+func (c countedWrites) Write(b []byte) (int, error) {
+	c.count.Add(1)
+	return c.ReadWriteCloser.Write(b)
+}
+
+// TestInputTravelsInLargeWrites checks that a frame of input takes one write, although the WebSocket library would need nine.
+func TestInputTravelsInLargeWrites(t *testing.T) {
+	withAgent(t, func(a *streamAgent) {
+		var writes atomic.Int32
+		a.answers = []answer{func(r *http.Request) (*http.Response, error) {
+			resp, err := a.accept(r)
+			resp.Body = countedWrites{resp.Body.(io.ReadWriteCloser), &writes}
+			return resp, err
+		}}
+		const records = 16
+		a.stream.Stdin = strings.NewReader(strings.Repeat("x", records*taskstream.MaxRecordBytes))
+		a.finishAfter(time.Second)
+		err := a.copy()
+		if input, _ := io.ReadAll(a.far); err != nil || len(input) != records*(3+taskstream.MaxRecordBytes) || writes.Load() > 3*records {
+			t.Errorf("got %d bytes in %d writes, and %v", len(input), writes.Load(), err)
+		}
+	})
+}

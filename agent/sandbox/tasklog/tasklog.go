@@ -23,6 +23,7 @@ import (
 	"os"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/web"
@@ -50,6 +51,9 @@ type Log struct {
 	streams []*stream
 	skipped bool   // output before the next piece is missing, and Next has not reported it yet
 	buffer  []byte // has the data of the last piece; nil once all output is read, so a quiet Log keeps no buffer
+
+	alone     *stream // the only stream that had output at the last check, or nil
+	aloneFile file    // its current file at that check, with the size at that time
 }
 
 // Piece is output of one stream. It need not be whole lines.
@@ -130,25 +134,10 @@ func (l *Log) Backlog() (bytes int64) {
 // Next returns the next piece, whose Data is empty if there is no more output for now. If wholeRunes is true, a piece does not end
 // within a UTF-8 character whose rest may yet arrive.
 func (l *Log) Next(wholeRunes bool) (Piece, error) {
-	// A stream without output may only be passed over if it was checked after the other one. Otherwise it could have got earlier
-	// output in between. So the first stream is checked again, unless it has output.
-	var ready []*stream
-	for i := range 2*len(l.streams) - 1 {
-		if i == len(l.streams) && (len(ready) != 1 || ready[0] == l.streams[0]) {
-			break
-		}
-		s := l.streams[i%len(l.streams)]
-		has, err := s.hasOutput(wholeRunes)
-		if err != nil {
-			return Piece{}, err
-		}
-		if has {
-			ready = append(ready, s)
-		}
-	}
-	if len(ready) == 0 {
+	ready, err := l.readyStreams(wholeRunes)
+	if len(ready) == 0 || err != nil {
 		l.buffer = nil
-		return Piece{}, nil
+		return Piece{}, err
 	}
 	first, lastRank := ready[0], int64(math.MaxInt64)
 	if len(ready) == 2 {
@@ -163,6 +152,36 @@ func (l *Log) Next(wholeRunes bool) (Piece, error) {
 		p.Skipped, l.skipped = l.skipped, false
 	}
 	return p, err
+}
+
+// readyStreams returns the streams that have output.
+//
+// A stream without output may only be passed over if it was checked after the other one. Otherwise it could have got earlier output in
+// between. So the first stream is checked again, unless it has output. Such a check searches for new files, which is costly. It need not
+// be repeated while the other stream returns only output that it had before the check.
+func (l *Log) readyStreams(wholeRunes bool) (ready []*stream, _ error) {
+	if s := l.alone; s != nil && s.output.files[0] == l.aloneFile && l.aloneFile.size-s.offset >= utf8.UTFMax {
+		s.applyMarks(s.offset)
+		return []*stream{s}, nil
+	}
+	l.alone = nil
+	for i := range 2*len(l.streams) - 1 {
+		if i == len(l.streams) && (len(ready) != 1 || ready[0] == l.streams[0]) {
+			break
+		}
+		s := l.streams[i%len(l.streams)]
+		has, err := s.hasOutput(wholeRunes)
+		if err != nil {
+			return nil, err
+		}
+		if has {
+			ready = append(ready, s)
+		}
+	}
+	if len(ready) == 1 {
+		l.alone, l.aloneFile = ready[0], ready[0].output.files[0]
+	}
+	return ready, nil
 }
 
 // Newest returns the newest file that l has found of each stream, or nil for a stream without a file. The Log still owns the files.
@@ -198,6 +217,7 @@ func IsWhole(top files.Place, name string) bool {
 
 // Close closes the files.
 func (l *Log) Close() {
+	l.alone = nil
 	for _, s := range l.streams {
 		s.output.drop(len(s.output.files))
 		s.marks.drop(len(s.marks.files))
