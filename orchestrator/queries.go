@@ -36,6 +36,14 @@ func (s *Scheduler) Waiting(ctx context.Context) []api.WaitingTask {
 	return nil
 }
 
+// DescribeWaiting returns the details of some jobs that Waiting has only listed in a team's backlog.
+func (s *Scheduler) DescribeWaiting(ctx context.Context, team string, tasks []string) []api.WaitingTask {
+	if t := s.current.Load(); t != nil {
+		return t.Tenants.DescribeWaiting(ctx, team, tasks)
+	}
+	return nil
+}
+
 // Report returns the state of a team, for its webhooks.
 func (s *Scheduler) Report(ctx context.Context, team string, failedAfter uint64) (tenant.Report, error) {
 	if t := s.current.Load(); t != nil {

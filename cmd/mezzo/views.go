@@ -13,7 +13,8 @@ import (
 // before that runs.
 func addViews(cfg *master.Config, f *servicesFeature, d *master.Deps) *views.Server {
 	s := views.New(views.Config{
-		Cluster: cfg.Cluster, Warning: cfg.Warning, Roles: cfg.Roles, Version: versionText(), Waiting: f.scheduler.Waiting,
+		Cluster: cfg.Cluster, Warning: cfg.Warning, Roles: cfg.Roles, Version: versionText(),
+		Waiting: f.scheduler.Waiting, DescribeWaiting: f.scheduler.DescribeWaiting,
 		Failures: d.Supervisor.Failures, Suspended: f.cfg.Suspended, Pause: f.pause, Repository: f.repositories.Status,
 		AccessProblems: func() []api.Problem {
 			if d.AccessStore == nil {

@@ -14,6 +14,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/refusal"
+	"mezzo/api/mezzo/services"
 	"mezzo/gateway/views/catalog"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/supervise"
@@ -70,18 +71,33 @@ func reuse[V any](c *call, m *memo[V], key string, compute func() result[V]) (V,
 	return m.get(c.ctx, c.personal(key), 0, compute)
 }
 
-// read calls f with the catalog, which it must not keep.
+// maxDescriptions is how often read asks for the details of waiting jobs. An update may bring other jobs onto the page meanwhile.
+const maxDescriptions = 3
+
+// read calls f with the catalog, which it must not keep. If the result shows waiting jobs whose details the catalog lacks, read gets
+// these from their teams, and calls f again.
 //
 // Errors: that of f, or of c.ctx.
 func read[V any](c *call, f func(*catalog.Catalog) (V, error)) (v V, err error) {
-	if turnErr := inTurn(c.ctx, c.turns, func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		v, err = f(c.catalog)
-	}); turnErr != nil {
-		return v, turnErr
+	for asked := 0; ; asked++ {
+		if turnErr := inTurn(c.ctx, c.turns, func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			v, err = f(c.catalog)
+		}); turnErr != nil {
+			return v, turnErr
+		}
+		if err != nil || len(c.visibility.Undescribed) == 0 || asked == maxDescriptions {
+			return v, err
+		}
+		c.visibility.Describe(c.describeWaiting)
 	}
-	return v, err
+}
+
+func (c *call) describeWaiting(team string, ids []string) []services.WaitingTask {
+	patience, cancel := context.WithTimeout(c.ctx, waitingPatience)
+	defer cancel()
+	return c.cfg.DescribeWaiting(patience, team, ids)
 }
 
 // answer returns the answer to r, as the rules are now.

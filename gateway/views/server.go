@@ -31,6 +31,8 @@ type Config struct {
 	Roles   []string // the master's --roles
 	// Waiting returns the tasks that have no agent yet, which the master does not know. It may be nil.
 	Waiting func(context.Context) []services.WaitingTask
+	// DescribeWaiting returns the details of some jobs in a team's services.Backlog. It may be nil if Waiting returns no backlog.
+	DescribeWaiting func(ctx context.Context, team string, ids []string) []services.WaitingTask
 	// Failures returns the failures of this master's components. It may be nil.
 	Failures  func() []supervise.Failure
 	Suspended []string // the master's --suspend_teams

@@ -31,7 +31,7 @@ const (
 	idleIntervalPerRow = 500 * time.Microsecond
 )
 
-// waitingPatience is how long an update waits for the tasks that wait, if a team's scheduler is busy.
+// waitingPatience is how long an update or an answer waits for the tasks that wait, if a team's scheduler is busy.
 const waitingPatience = time.Second
 
 // term has the state of the API for one term of leadership.

@@ -88,6 +88,7 @@ func ascends[T any](all []T, number func(T) uint64) bool {
 // checkIndexes fails if the lists and sums of the store disagree with its slots, or keep something that is gone.
 func (w *world) checkIndexes() {
 	w.checkModel()
+	w.checkBacklog()
 	st := w.core.store
 	expect := func(ok bool, what, of string) {
 		if !ok {

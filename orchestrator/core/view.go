@@ -169,6 +169,20 @@ func (c *Core) Waiting(now time.Time) []api.WaitingTask {
 	return append(c.queue.Waiting(), c.status.Waiting()...)
 }
 
+// WaitingFront is like Waiting, but leaves most single jobs to api.WaitingTask.Backlog.
+func (c *Core) WaitingFront(now time.Time) []api.WaitingTask {
+	c.store.SetNow(now)
+	c.store.Budget.Reset()
+	return append(c.queue.Front(), c.status.Waiting()...)
+}
+
+// DescribeWaiting returns the entries of Waiting for some keys of an api.Backlog, without the jobs that have ended since.
+func (c *Core) DescribeWaiting(now time.Time, tasks []string) []api.WaitingTask {
+	c.store.SetNow(now)
+	c.store.Budget.Reset()
+	return c.queue.Describe(tasks)
+}
+
 // SilentTasks returns the tasks on agents that are away.
 func (c *Core) SilentTasks() []api.WaitingTask { return c.status.SilentTasks() }
 

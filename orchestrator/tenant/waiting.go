@@ -11,7 +11,7 @@ import (
 
 // Waiting returns the one-off jobs and the replicas of all teams that have no agent yet, and the tasks on agents that are away.
 // For a team that does not answer before ctx ends, or is still busy with an earlier call, it returns those of its last answer.
-// The caller must not change the elements.
+// Most single jobs are only in a backlog; see DescribeWaiting. The caller must not change the elements.
 func (set *Set) Waiting(ctx context.Context) (all []api.WaitingTask) {
 	tenants := set.list(AnyTeam)
 	var asked []chan struct{}
@@ -60,9 +60,25 @@ func (t *tenant) askWaiting(ctx context.Context, answered chan struct{}) {
 
 // listWaiting sets t.waiting.
 func (t *tenant) listWaiting() {
-	list := append(t.core.Waiting(time.Now()), t.core.SilentTasks()...)
+	t.waiting.Store(new(t.withOwner(append(t.core.WaitingFront(time.Now()), t.core.SilentTasks()...))))
+}
+
+// withOwner sets the team and the framework in list, and returns it.
+func (t *tenant) withOwner(list []api.WaitingTask) []api.WaitingTask {
 	for i := range list {
 		list[i].Team, list[i].Framework = t.team, t.header.Framework
 	}
-	t.waiting.Store(&list)
+	return list
+}
+
+// DescribeWaiting returns the entries for some jobs of a team's api.Backlog. It leaves out those that have ended, and returns none if the
+// team's scheduler does not begin before ctx ends.
+func (set *Set) DescribeWaiting(ctx context.Context, team string, tasks []string) (list []api.WaitingTask) {
+	for _, one := range set.list(func(other string) bool { return other == team }) {
+		_ = one.do(ctx, func(*tenant) error { // after an error, the list is empty
+			list = one.withOwner(one.core.DescribeWaiting(time.Now(), tasks))
+			return nil
+		})
+	}
+	return list
 }

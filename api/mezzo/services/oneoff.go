@@ -183,6 +183,9 @@ type WaitingTask struct {
 
 	// Launched is set if it waits for the return of its agent. ID is then that of the task, and Agent that of its agent.
 	Launched bool
+
+	// Backlog may be set in the first entry of a team. The list then lacks most of the jobs in Backlog. It must not be changed.
+	Backlog *Backlog
 }
 
 // Times returns "once", or a text such as "3 times".

@@ -91,7 +91,7 @@ func (f flows) plus(o flows) flows {
 
 // countJobs sets f.waitingJobs and f.runningJobs. An array or a gang is one job, which runs if one of its elements is launched.
 func (f *framework) countJobs() {
-	f.waitingJobs, f.runningJobs = 0, 0
+	f.waitingJobs, f.runningJobs = f.backlog.len(), 0
 	runs := map[string]bool{}
 	for t := range f.currentRows() {
 		if t.oneOff && !t.isEnded {

@@ -55,7 +55,7 @@ func New(now time.Time, roles []string) *Catalog {
 	}
 }
 
-// Size returns the number of tasks and agents. The time that Update takes is at most proportional to it.
+// Size returns the number of tasks and agents, without the backlogs. The time that Update takes is at most proportional to it.
 func (c *Catalog) Size() int { return c.tasks + len(c.agents) }
 
 // AgentCount returns the number of agents.
@@ -96,6 +96,10 @@ func (c *Catalog) tally() {
 			if t.isTroubled(c.now) {
 				c.troubled = append(c.troubled, t)
 			}
+		}
+		if f.backlog.len() > 0 {
+			f.backlog.account.sum.add(f.backlog.sum())
+			f.sum.add(f.backlog.sum())
 		}
 		f.completed.sumUp(c.now, step)
 		for a, part := range f.completed.sums {

@@ -35,6 +35,7 @@ type framework struct {
 	reported    int                    // how many of tasks are in src
 	completed   completedRows          // the last of the reported ones
 	waiting     []*task                // those of tasks that wait, in the order in which they are served
+	backlog     backlog                // the waiting jobs that are not in tasks
 	waitingJobs int                    // its one-off jobs that have no task; see countJobs
 	runningJobs int                    // its other one-off jobs that have not ended
 	executors   []*executor            // the rows of its executors
@@ -105,6 +106,7 @@ func (c *Catalog) updateFramework(src *core.FrameworkView, state api.FrameworkSt
 		c.updateTasks(f, src)
 	}
 	c.addWaiting(f, waits)
+	c.setBacklog(f, waits)
 	if f.state != "" && f.state != state && state != api.FrameworkCompleted {
 		f.journal.add(c.now, string(state), "", state == api.FrameworkDisconnected)
 	}
@@ -222,6 +224,9 @@ func (f *framework) visibleSum(vis *Visibility) sum {
 		if vis.seesAccount(x.account) {
 			all.addExecutor(x)
 		}
+	}
+	if f.backlog.len() > 0 && vis.seesAccount(f.backlog.account) {
+		all.add(f.backlog.sum())
 	}
 	vis.Work += len(f.tasks) + len(f.executors)
 	return all

@@ -25,26 +25,45 @@ const maxMatches = 8
 
 // LookUp returns the task that q.Ref means, among those that the master knows.
 func (c *Catalog) LookUp(vis *Visibility, q *Query) api.Lookup {
-	scope := &Query{}
-	if framework, _, ok := api.SplitFullID(q.Ref); ok {
-		scope.Framework = framework
+	scope, wanted := &Query{}, q.Ref
+	if framework, id, ok := api.SplitFullID(q.Ref); ok {
+		scope.Framework, wanted = framework, id
 	}
-	return c.lookUp(vis, q, c.visibleTasks(vis, scope), func(*task) *history.Record { return nil })
+	queued := c.backlogRows(vis, scope, func(id, name string) bool { return rankOf(wanted, id, name) != noMatch })
+	rows := concat(c.visibleTasks(vis, scope), slices.Values(queued))
+	spellings := c.visibleTasks(vis, scope)
+	for f := range c.visibleBacklogs(vis, scope) {
+		spellings = concat(spellings, f.sketches(vis, false /* withText */))
+	}
+	return c.lookUp(vis, q, rows, spellings, func(*task) *history.Record { return nil })
+}
+
+// concat yields the rows of first, and then those of second.
+func concat(first, second iter.Seq[*task]) iter.Seq[*task] {
+	return func(yield func(*task) bool) {
+		for t := range first {
+			if !yield(t) {
+				return
+			}
+		}
+		second(yield)
+	}
 }
 
 // LookUpArchived is like LookUp, for the tasks in records, which must be those that vis may see.
 func (c *Catalog) LookUpArchived(vis *Visibility, q *Query, records []*history.Record) api.Lookup {
 	rows := c.tasksOfRecords(vis, records)
-	return c.lookUp(vis, q, slices.Values(rows), func(t *task) *history.Record { return records[slices.Index(rows, t)] })
+	return c.lookUp(vis, q, slices.Values(rows), slices.Values(rows), func(t *task) *history.Record { return records[slices.Index(rows, t)] })
 }
 
-func (c *Catalog) lookUp(vis *Visibility, q *Query, rows iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
+// lookUp finds q.Ref among rows. If none matches, it guesses from the names and IDs of spellings.
+func (c *Catalog) lookUp(vis *Visibility, q *Query, rows, spellings iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
 	out := api.Lookup{Matches: []api.Task{}, Reconnecting: c.agentStates[string(api.AgentReconnecting)], Lost: c.lostHosts}
 	wantsActive, explainer := slices.Contains(q.States, groupActive), newExplainer(c, vis)
 	all, best := matchTasks(q.Ref, rows)
 	if len(all) == 0 {
 		out.Guess = guess(q.Ref, func(yield func(*task) bool) {
-			for t := range rows {
+			for t := range spellings {
 				if (!wantsActive || !t.isEnded) && !yield(t) {
 					return
 				}

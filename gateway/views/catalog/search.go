@@ -108,7 +108,8 @@ func (c *Catalog) searchRoles(vis *Visibility, q *Query) []ranked {
 
 func (c *Catalog) searchTasks(vis *Visibility, q *Query) []ranked {
 	f := newFinder(q, taskOrder.identify)
-	for t := range c.visibleTasks(vis, &Query{}) {
+	queued := c.backlogRows(vis, &Query{}, func(id, name string) bool { return q.matches(strings.ToLower(name), strings.ToLower(id)) })
+	for t := range concat(c.visibleTasks(vis, &Query{}), slices.Values(queued)) {
 		if q.matches(t.name, t.id) {
 			f.add(t, t.name, !t.isEnded)
 		}

@@ -65,7 +65,8 @@ type task struct {
 	used           measured    // its latest sample
 	id, name       string      // in lower case, for searches
 
-	demand *demand // set only while it waits
+	demand       *demand // set only while it waits
+	lacksDetails bool    // it is the row of a job in a backlog, and its scheduler has not been asked about it
 
 	array     string // as in api.Task
 	standsFor int32  // how many waiting elements the scheduler has reported with this one; 0 means 1

@@ -24,7 +24,8 @@ const (
 // findTask returns the task with that ID that has not ended, or else the newest, or nil.
 func (c *Catalog) findTask(vis *Visibility, id string, q *Query) (found *task) {
 	lower := strings.ToLower(id)
-	for t := range c.visibleTasks(vis, q) {
+	queued := c.backlogRows(vis, q, func(other, _ string) bool { return other == id })
+	for t := range concat(c.visibleTasks(vis, q), slices.Values(queued)) {
 		if t.id != lower || string(t.src.ID) != id || !t.passes(q) {
 			continue
 		}
@@ -50,12 +51,21 @@ func (c *Catalog) Task(vis *Visibility, q *Query, record *history.Record) (api.T
 	d := explainer.showDetails(t, record)
 	// A framework with one task may have earlier attempts in other frameworks.
 	others := &Query{Principal: t.account.principal, Limit: maxOthers}
-	if len(t.framework.tasks) > 1 {
+	if len(t.framework.tasks)+t.framework.backlog.len() > 1 {
 		others.Framework = string(t.framework.key.id)
 	}
 	p, _ := newPager(taskOrder, others) // the query is valid
 	for o := range c.visibleTasks(vis, others) {
 		if o != t && o.name == t.name && o.account.principal == t.account.principal {
+			p.add(o)
+		}
+	}
+	for f := range c.visibleBacklogs(vis, others) {
+		rows, _ := f.backlogPage(vis, others, func(o *task) bool {
+			isSame := t.state == waiting && o.src.ID == t.src.ID
+			return !isSame && o.name == t.name && o.account.principal == t.account.principal
+		})
+		for _, o := range rows {
 			p.add(o)
 		}
 	}

@@ -61,7 +61,7 @@ func (t *task) whileLive(used float32) key {
 	return number(used)
 }
 
-// visibleTasks yields the tasks that vis may see. It skips most of those that q's filters reject.
+// visibleTasks yields the tasks that vis may see, without the backlogs. It skips most of those that q's filters reject.
 func (c *Catalog) visibleTasks(vis *Visibility, q *Query) iter.Seq[*task] {
 	return c.visibleTasksExcept(vis, q, func(*framework) bool { return false })
 }
@@ -159,6 +159,12 @@ func (c *Catalog) TasksWithRecords(vis *Visibility, q *Query, records []*history
 	for _, t := range slices.Backward(c.tasksOfRecords(vis, records)) { // the newest record of a task comes first, and wins
 		forgotten[taskKey{t.framework.key.id, t.src.ID}] = t
 	}
+	for f := range c.visibleBacklogs(vis, &Query{}) { // A job can wait again under the ID of a task that never began.
+		maps.DeleteFunc(forgotten, func(key taskKey, _ *task) bool {
+			_, waits := f.backlog.jobs.Get(string(key.id))
+			return waits && key.framework == f.key.id
+		})
+	}
 	// A master remembers tens of thousands of completed tasks. A list that shows none of them needs only their numbers.
 	var counts stateCounts
 	wanted := q.wantedStates()
@@ -173,7 +179,7 @@ func (c *Catalog) TasksWithRecords(vis *Visibility, q *Query, records []*history
 		}
 		return true
 	}
-	list, err := c.listTasks(vis, q, &counts, func(yield func(*task) bool) {
+	list, err := c.listTasks(vis, q, &counts, true /* withBacklogs */, func(yield func(*task) bool) {
 		for t := range c.visibleTasksExcept(vis, q, countOnly) {
 			if len(forgotten) > 0 {
 				delete(forgotten, taskKey{t.framework.key.id, t.src.ID})
@@ -207,7 +213,7 @@ func (c *Catalog) missingTasks() string {
 //
 // Errors: errs.Invalid.
 func (c *Catalog) ArchivedTasks(vis *Visibility, q *Query, records []*history.Record) (api.List[api.Task], error) {
-	return c.listTasks(vis, q, &stateCounts{}, slices.Values(c.tasksOfRecords(vis, records)))
+	return c.listTasks(vis, q, &stateCounts{}, false /* withBacklogs */, slices.Values(c.tasksOfRecords(vis, records)))
 }
 
 // tasksOfRecords returns a row for each record, in their order.
@@ -224,7 +230,9 @@ func (c *Catalog) tasksOfRecords(vis *Visibility, records []*history.Record) []*
 const parseWork = 10
 
 // listTasks returns a page of rows. It adds them to counts, and reports those when rows has ended.
-func (c *Catalog) listTasks(vis *Visibility, q *Query, counts *stateCounts, rows iter.Seq[*task]) (api.List[api.Task], error) {
+func (c *Catalog) listTasks(
+	vis *Visibility, q *Query, counts *stateCounts, withBacklogs bool, rows iter.Seq[*task],
+) (api.List[api.Task], error) {
 	p, err := newPager(taskOrder, q)
 	if err = cmp.Or(err, checkStates(q, taskFilters)); err != nil {
 		return api.List[api.Task]{}, err
@@ -245,6 +253,9 @@ func (c *Catalog) listTasks(vis *Visibility, q *Query, counts *stateCounts, rows
 	}
 	for _, t := range arrays {
 		add(t)
+	}
+	if withBacklogs {
+		c.addBacklogs(vis, q, p, counts)
 	}
 	states := map[string]int{}
 	for i, n := range counts {

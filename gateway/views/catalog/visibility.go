@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"mezzo/access"
+	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
 	api "mezzo/api/mezzo/views"
 )
@@ -12,6 +13,10 @@ import (
 type Visibility struct {
 	// Work counts the rows that the answer has visited, as a measure of its cost.
 	Work int
+	// Undescribed lists, by team, the waiting jobs that an answer has shown without their details. Call Describe, and answer again.
+	Undescribed map[string][]string
+
+	described map[teamTask]*services.WaitingTask // the jobs that have been in Undescribed; nil for those that still lack details
 
 	policy  *access.Policy
 	caller  access.Caller

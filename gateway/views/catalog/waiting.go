@@ -71,29 +71,37 @@ func (c *Catalog) addWaiting(f *framework, waits []*services.WaitingTask) {
 		if missing[ids.TaskID(w.ID)] == nil || w.Launched && !isAway { // the agent may have returned or been removed since
 			continue
 		}
-		own := []*v1.Label{{Key: new(labels.OneOff), Value: new("true")}}
-		if w.Project != "" {
-			own = []*v1.Label{{Key: new(labels.Project), Value: &w.Project}, {Key: new(slotLabel), Value: new(strconv.Itoa(w.Slot))}}
-		}
-		own = append(own, &v1.Label{Key: new(labels.Array), Value: &w.Array}, &v1.Label{Key: new(labels.Submitter), Value: &w.User})
-		own = slices.DeleteFunc(own, func(l *v1.Label) bool { return l.GetValue() == "" })
-		t := &task{framework: f, agent: noAgent, account: c.accountOf(f, "", w.Team, false), standsFor: int32(w.Count)}
-		t.describe(w.Since, &workload.Task{ID: ids.TaskID(w.ID), Info: &v1.Task{
-			Name: &w.Name, Labels: &v1.Labels{Labels: own}, Container: &v1.ContainerInfo{Docker: &v1.ContainerInfo_DockerInfo{Image: &w.Image}},
-		}})
-		t.live = false
-		for name, amount := range w.Want {
-			addAmount(&t.allocated, name, amount)
-		}
+		t := newWaitingRow(f, c.accountOf(f, "", w.Team, false), w)
 		f.tasks = append(f.tasks, t)
 		if w.Launched {
 			t.describeSilent(a)
-			continue
+		} else {
+			f.waiting = append(f.waiting, t)
 		}
+	}
+}
+
+// newWaitingRow returns the row of a task that only the scheduler of f knows. The row points to the texts in w.
+func newWaitingRow(f *framework, owner *account, w *services.WaitingTask) *task {
+	own := []*v1.Label{{Key: new(labels.OneOff), Value: new("true")}}
+	if w.Project != "" {
+		own = []*v1.Label{{Key: new(labels.Project), Value: &w.Project}, {Key: new(slotLabel), Value: new(strconv.Itoa(w.Slot))}}
+	}
+	own = append(own, &v1.Label{Key: new(labels.Array), Value: &w.Array}, &v1.Label{Key: new(labels.Submitter), Value: &w.User})
+	own = slices.DeleteFunc(own, func(l *v1.Label) bool { return l.GetValue() == "" })
+	t := &task{framework: f, agent: noAgent, account: owner, standsFor: int32(w.Count)}
+	t.describe(w.Since, &workload.Task{ID: ids.TaskID(w.ID), Info: &v1.Task{
+		Name: &w.Name, Labels: &v1.Labels{Labels: own}, Container: &v1.ContainerInfo{Docker: &v1.ContainerInfo_DockerInfo{Image: &w.Image}},
+	}})
+	t.live = false
+	for name, amount := range w.Want {
+		addAmount(&t.allocated, name, amount)
+	}
+	if !w.Launched {
 		t.state = waiting
 		t.demand = &demand{shortage.Demand{Role: w.Team, Revocable: w.Revocable, Want: w.Want, Tasks: 1}, w.Agent, w.Why, w.Hint}
-		f.waiting = append(f.waiting, t)
 	}
+	return t
 }
 
 // describeSilent completes the made-up row of a task whose agent is away.
@@ -131,6 +139,7 @@ func newExplainer(c *Catalog, vis *Visibility) *explainer {
 
 // show converts t, and explains what it waits for.
 func (r *explainer) show(t *task) api.Task {
+	r.vis.askForDetails(t)
 	out := t.show()
 	out.MayReadFiles = r.vis.mayReadFiles(t)
 	out.Stall = t.stall(r.vis)

@@ -42,6 +42,7 @@ type job struct {
 	queue *Queue
 	rules controller // embeds this job
 	inLine
+	inBacklog
 
 	clients   int         // those that are attached now
 	alone     time.Time   // since when it has had no client; zero if that was before this leader
@@ -100,6 +101,7 @@ func (o *job) setLaunched(launched bool) {
 		a.Launched--
 	}
 	o.edit().Launched = launched
+	o.noteQueued()
 }
 
 // gang returns the gang of a rank, or nil.

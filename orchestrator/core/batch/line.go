@@ -211,11 +211,11 @@ func (l *listed) place() int {
 	return l.ahead + l.forecast.Ahead(l.index) + 1
 }
 
-// inOrder returns all jobs by their priority. Within a priority, the launched jobs come first. Then come the jobs that may start, in
-// the order of their turns, and then those that wait for their release, for another job or for another element.
-func (q *Queue) inOrder() []listed {
-	all, ahead := make([]listed, 0, len(q.jobs)), 0
-	for rest := q.jobs; len(rest) > 0; {
+// inOrder returns some of q.jobs by their priority. Within a priority, the launched jobs come first. Then come the jobs that may start,
+// in the order of their turns, and then those that wait for their release, for another job or for another element.
+func (q *Queue) inOrder(sorted []*job) []listed {
+	all, ahead := make([]listed, 0, len(sorted)), 0
+	for rest := sorted; len(rest) > 0; {
 		var reserving, borrowing, blocked []*job
 		for priority := rest[0].OneOff.Shown.Priority; len(rest) > 0 && rest[0].OneOff.Shown.Priority == priority; rest = rest[1:] {
 			switch o, r := rest[0], rest[0].OneOff; {

@@ -28,6 +28,7 @@ type Queue struct {
 	waiters  map[string]map[*state.Service]bool // by the ID of a job or an array: the jobs that wait for its end
 	names    map[string]map[*job]bool           // by name: those of jobs; no inner map is empty
 	line     line
+	backlog  api.Backlog // see job.noteQueued
 	gangs    gangScheduler
 	defaults api.QueueDefaults // without Team
 	results  results           // of the jobs and arrays that have ended
@@ -140,6 +141,7 @@ func (q *Queue) Enter(s *state.Service) state.Controller {
 	q.await(o)
 	q.addName(o)
 	o.convertShown()
+	o.noteQueued()
 	return rules
 }
 
@@ -180,6 +182,7 @@ func (q *Queue) leave(o *job, ended *api.OneOff) {
 		q.store.Shares.ForgetIdle()
 	}
 	launched := o.OneOff.Launched
+	o.left = true
 	o.setLaunched(false)
 	if o.keepsRoom || !launched && o.array() != nil { // The array may have been crowded.
 		q.store.ReviveOffers()

@@ -83,7 +83,7 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 	}
 	first := map[bool]*api.OneOff{} // by whether it is preemptible: the first job that waits for room, and that some agent suits
 	unsuited := ""                  // the last array whose elements no agent suits
-	for _, entry := range q.inOrder() {
+	for _, entry := range q.inOrder(q.jobs) {
 		o := entry.job
 		s, r := o.Service, o.OneOff
 		var row *api.OneOff
@@ -210,9 +210,12 @@ func (o *job) waiting() api.WaitingTask {
 }
 
 // Waiting returns the jobs that have no agent yet, in their order, without their team and framework. An array or a gang has one entry.
-func (q *Queue) Waiting() (all []api.WaitingTask) {
-	byArray := map[*queue.Array]int{}    // the index in all
-	for _, listed := range q.inOrder() { // An element that may start describes its array better than one on hold.
+func (q *Queue) Waiting() []api.WaitingTask { return q.waitingAmong(q.jobs) }
+
+// waitingAmong is Waiting for some of q.jobs.
+func (q *Queue) waitingAmong(jobs []*job) (all []api.WaitingTask) {
+	byArray := map[*queue.Array]int{}        // the index in all
+	for _, listed := range q.inOrder(jobs) { // An element that may start describes its array better than one on hold.
 		o, r := listed.job, listed.OneOff
 		if o.task() != nil || r.RankEnd != "" {
 			continue
@@ -221,18 +224,24 @@ func (q *Queue) Waiting() (all []api.WaitingTask) {
 			all[i].Count += 1 + o.followers()
 			continue
 		}
-		w := o.waiting()
-		w.ID, w.Name, w.Since = o.taskID(), r.Shown.Name, r.Shown.Submitted
+		w := o.waitingEntry()
 		if a := o.array(); a != nil {
 			byArray[a] = len(all)
 			w.ID, w.Array, w.Count = a.Shown.ID, a.Shown.ID, 1+o.followers()
 		}
-		if term := o.heldByTerms(); term != "" {
-			w.Why, w.Hint = "it waits for "+term, ""
-		}
 		all = append(all, w)
 	}
 	return all
+}
+
+// waitingEntry returns the entry of Waiting for one job.
+func (o *job) waitingEntry() api.WaitingTask {
+	w := o.waiting()
+	w.ID, w.Name, w.Since = o.taskID(), o.OneOff.Shown.Name, o.OneOff.Shown.Submitted
+	if term := o.heldByTerms(); term != "" {
+		w.Why, w.Hint = "it waits for "+term, ""
+	}
+	return w
 }
 
 // AfterDrain describes what has become of a one-off job whose task a drain has ended.
