@@ -50,6 +50,20 @@ func Commands(d Deps, admin ...*cobra.Command) []*cobra.Command {
 	}
 }
 
+// Frequent returns the command with that name if scripts often call it in a loop, and otherwise nil. Such a command works without the
+// others, whose flags and texts would take a tenth of its time.
+func Frequent(d Deps, name string) *cobra.Command {
+	switch name {
+	case "ps":
+		return task.PsCommand(d)
+	case "logs":
+		return logs.Command(d)
+	case "exec":
+		return task.ExecCommand(d)
+	}
+	return nil
+}
+
 // with adds subcommands to parent, and returns parent.
 func with(parent *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 	parent.AddCommand(subcommands...)

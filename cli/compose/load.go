@@ -21,6 +21,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/internal/bundle"
+	"mezzo/internal/lateinit"
 	"mezzo/internal/sorted"
 )
 
@@ -160,9 +161,9 @@ func Locate(ctx context.Context, o Options) (string, Place) {
 		return "", place // the name may be in that file
 	}
 	place = Place{Dir: t.dir, Named: o.names(vars, files), Instance: o.namesApart(vars)}
-	_ = callLoader(func() error { // compose-go sets the variable before it looks at the rest
+	_ = containLoader(func() error { // compose-go sets the variable before it looks at the rest
 		_, err := loader.LoadModelWithContext(ctx, types.ConfigDetails{WorkingDir: t.dir, ConfigFiles: files, Environment: vars.values},
-			t.configure(o))
+			t.configure(o), func(l *loader.Options) { l.SkipValidation, l.SkipInclude, l.SkipExtends = true, true, true })
 		return err
 	})
 	return vars.values["COMPOSE_PROJECT_NAME"], place
@@ -186,6 +187,9 @@ func (o *Options) readFiles(fromEnv string) (files []types.ConfigFile, err error
 			f.Content, err = readAtMost(o.Stdin, maxFileBytes)
 		} else {
 			f.Content, err = readFile(f.Filename, maxFileBytes)
+		}
+		if err == nil {
+			err = checkNesting(f)
 		}
 		if err != nil {
 			return nil, err
@@ -298,9 +302,15 @@ func (t *translator) configure(o Options) func(*loader.Options) {
 	}
 }
 
-// callLoader calls f, which uses compose-go. That library logs warnings, which become notes by other means,
+// callLoader is containLoader for a function that may validate a file.
+func callLoader(f func() error) error {
+	lateinit.JSONSchema()
+	return containLoader(f)
+}
+
+// containLoader calls f, which uses compose-go. That library logs warnings, which become notes by other means,
 // and it panics on some malformed files.
-func callLoader(f func() error) (err error) {
+func containLoader(f func() error) (err error) {
 	out := logrus.StandardLogger().Out
 	logrus.SetOutput(io.Discard)
 	defer logrus.SetOutput(out)

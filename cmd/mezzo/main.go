@@ -80,7 +80,7 @@ func run(p process) int {
 	})
 }
 
-// rootCommand builds the tree of all commands, with their real dependencies.
+// rootCommand builds the tree of commands, with their real dependencies. It has all of them, unless p.args names one of cli.Frequent.
 func rootCommand(p process) *cobra.Command {
 	d := cli.Deps{
 		Stdout: p.stdout, Stderr: p.stderr, Stdin: p.stdin, Terminal: p.terminal, Keyboard: p.keyboard,
@@ -91,6 +91,11 @@ func rootCommand(p process) *cobra.Command {
 		Membership: func() cli.Membership { return membership(p) },
 	}
 	d = program.WithLogins(d, socket.Find)
+	if len(p.args) > 1 {
+		if only := cli.Frequent(d, p.args[1]); only != nil {
+			return program.RootOf(d, versionText(), only)
+		}
+	}
 	top := []*cobra.Command{
 		doctorCommand(p, d), tokenCommand(p, d), initCommand(p), joinCommand(p), configCommand(p, d),
 		newMaster(p, "mezzo master").command("master", "Run a master"),

@@ -103,6 +103,11 @@ func isBrokenPipe(err error) bool {
 // Root returns the tree of the commands that work on every system, and of further ones: top at the top level, and admin below
 // `mezzo admin`.
 func Root(d cli.Deps, version string, top, admin []*cobra.Command) *cobra.Command {
+	return RootOf(d, version, slices.Concat(cli.Commands(d, admin...), top, []*cobra.Command{aclCommand(d), versionCommand(d, version)})...)
+}
+
+// RootOf returns a tree with only the given commands.
+func RootOf(d cli.Deps, version string, commands ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "mezzo",
 		Short: "A cluster manager for containers",
@@ -116,8 +121,7 @@ func Root(d cli.Deps, version string, top, admin []*cobra.Command) *cobra.Comman
 	root.SetOut(d.Stdout)
 	root.SetErr(d.Stderr)
 	root.SetVersionTemplate("mezzo {{.Version}}\n")
-	root.AddCommand(slices.Concat(cli.Commands(d, admin...), top)...)
-	root.AddCommand(aclCommand(d), versionCommand(d, version))
+	root.AddCommand(commands...)
 	cli.Root(root) // must follow all AddCommand calls
 	return root
 }

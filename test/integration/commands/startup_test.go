@@ -12,7 +12,7 @@ import (
 )
 
 // TestStartupIsCheap limits what a package allocates before main runs. Every command pays for that, and
-// so does each step of a fetch. The largest package needs about 0.4 MB, apart from the one named below.
+// so does each step of a fetch. The largest package needs about 0.4 MB.
 func TestStartupIsCheap(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), native.Binary(t), "version")
 	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1,gctrace=1", "GOGC=")
@@ -26,8 +26,6 @@ func TestStartupIsCheap(t *testing.T) {
 	}
 	// containerd runs the bootstrap twice for each container. It and a logger must take over before protobuf and gRPC are initialized.
 	early := map[string]bool{"mezzo/containerizer/logger": true, "mezzo/containerizer/shim/bootstrap": true}
-	// compose-go imports this library, which compiles five schemas: 1.7 MB and about 10 ms.
-	const schemas = "github.com/santhosh-tekuri/jsonschema/v6"
 	for _, m := range inits {
 		if delete(early, m[1]); len(early) > 0 && m[2] != "0" && strings.HasPrefix(m[1], "google.golang.org/") {
 			t.Fatalf("%s is initialized before %v, which must import less", m[1], early)
@@ -36,19 +34,16 @@ func TestStartupIsCheap(t *testing.T) {
 		if strings.HasPrefix(m[1], "mezzo/") {
 			limit = 256 << 10
 		}
-		if m[1] == schemas {
-			limit = 2 << 20
-		}
 		if n, _ := strconv.Atoi(m[2]); n > limit {
 			t.Errorf("package %s allocates %d bytes at every start; use package api/lazy", m[1], n)
 		}
 	}
 }
 
-// TestStartupAllocations limits the allocations of all packages before main runs. The libraries made 34,900 when the limits
+// TestStartupAllocations limits the allocations of all packages before main runs. The libraries made 13,900 when the limits
 // were set, and mezzo's own packages 2,800; docs/design/machines.md#the-start-of-a-command says why the libraries' share stays.
 func TestStartupAllocations(t *testing.T) {
-	const maxOwn, maxLibraries = 3500, 36500
+	const maxOwn, maxLibraries = 3500, 15500
 	cmd := exec.CommandContext(t.Context(), native.Binary(t), "version")
 	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1")
 	out, err := cmd.CombinedOutput()
