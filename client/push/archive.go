@@ -26,7 +26,7 @@ import (
 	"mezzo/api/mezzo/uploads"
 )
 
-// Image is an image that was read from an archive. Its blobs are in a temporary directory until Close.
+// Image is an image that was read from an archive. Its blobs are in the archive's file or in a temporary directory until Close.
 type Image struct {
 	// Ref has the image's digest, and the name and tag that the archive gives it, without a registry's host.
 	// The name is empty if the archive has none that an upload can have.
@@ -35,6 +35,7 @@ type Image struct {
 	Platforms []string
 
 	dir    string
+	file   *os.File // the archive; nil unless blobs have stayed in it
 	store  content.Store
 	upload upload // without its names
 	layers []ocispec.Descriptor
@@ -59,7 +60,10 @@ func ReadImage(ctx context.Context, r io.Reader) (*Image, error) {
 }
 
 // Close removes the temporary files.
-func (img *Image) Close() error { return os.RemoveAll(img.dir) }
+func (img *Image) Close() error {
+	img.file.Close() // It was only read, and may be nil.
+	return os.RemoveAll(img.dir)
+}
 
 // Image uploads an image under a name, and returns the reference with its digest. Only the layers that the
 // masters lack are sent. If name has no tag, the masters keep the image as long as a bundle; see Client.Bundle.
@@ -74,17 +78,29 @@ func (c *Client) Image(ctx context.Context, img *Image, name uploads.Image) (upl
 // which lack fs-verity.
 var silenceLog = sync.OnceFunc(func() { clog.L.Logger.SetLevel(clog.ErrorLevel) })
 
+// importBlobs makes the blobs of an archive available in img.store, and returns the descriptor of its index.
+func (img *Image) importBlobs(ctx context.Context, r io.Reader) (ocispec.Descriptor, error) {
+	if s := openInPlace(r, img.store); s != nil {
+		img.file = s.file
+		if top, err := archive.ImportIndex(ctx, s, interruptible{ctx.Err, s.archive}); !errors.Is(err, errScattered) {
+			img.store = s
+			return top, err
+		}
+	}
+	plain, err := compression.DecompressStream(interruptible{ctx.Err, r})
+	if err != nil {
+		return ocispec.Descriptor{}, err
+	}
+	defer plain.Close()
+	return archive.ImportIndex(ctx, img.store, plain)
+}
+
 func (img *Image) read(ctx context.Context, r io.Reader) (err error) {
 	silenceLog()
 	if img.store, err = local.NewStore(img.dir); err != nil {
 		return err
 	}
-	plain, err := compression.DecompressStream(interruptible{ctx.Err, r})
-	if err != nil {
-		return err
-	}
-	defer plain.Close()
-	top, err := archive.ImportIndex(ctx, img.store, plain)
+	top, err := img.importBlobs(ctx, r)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
