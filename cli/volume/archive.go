@@ -1,8 +1,8 @@
 package volume
 
 import (
+	"bufio"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
@@ -107,7 +108,7 @@ The volume of a project needs no AGENT.`,
 		var size int64
 		err = lock.Write(d, path, func(w io.Writer) error {
 			return op.AgentClient(a).Download(ctx, request, func(body io.Reader) error {
-				content, err := gzip.NewReader(io.TeeReader(op.Counting(body, "received"), w))
+				content, err := gzip.NewReader(bufio.NewReaderSize(io.TeeReader(op.Counting(body, "received"), w), 64<<10))
 				if err == nil {
 					size, err = io.Copy(io.Discard, content)
 				}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path"
 	"strings"
+	"syscall"
 	"time"
 
 	"mezzo/api/errs"
@@ -203,7 +204,7 @@ func (u *unpacker) extract(h *tar.Header, content io.Reader) error {
 	case tar.TypeDir:
 		return u.addDir(name, h)
 	case tar.TypeReg, tar.TypeCont, tar.TypeGNUSparse:
-		return u.replace(name, func(dir *os.Root, temporary string) error { return u.writeFile(dir, temporary, h, content) })
+		return u.addFile(name, h, content)
 	case tar.TypeLink:
 		return u.replace(name, func(_ *os.Root, temporary string) error { return u.link(path.Join(path.Dir(name), temporary), h) })
 	case tar.TypeSymlink:
@@ -310,17 +311,40 @@ func (u *unpacker) addDir(name string, h *tar.Header) error {
 	return d.Chmod(".", d.mode|0o700) // writable for now, and already as private as it will be
 }
 
+// addFile creates a regular file. In a directory that the archive has created, there is usually nothing to replace, and the file gets its
+// name at once. That saves a third of the time for small files.
+func (u *unpacker) addFile(name string, h *tar.Header, content io.Reader) error {
+	d, err := u.enter(path.Dir(name))
+	if err != nil {
+		return err
+	}
+	if err := u.charge(); err != nil {
+		return err
+	}
+	if d.created {
+		if err := u.writeFile(d.Root, path.Base(name), h, content); !errors.Is(err, errNameTaken) {
+			return err
+		}
+	}
+	return d.replace(name, func(dir *os.Root, temporary string) error { return u.writeFile(dir, temporary, h, content) })
+}
+
 // replace calls create with the directory of name and a new name in it, and then moves that file to name.
 func (u *unpacker) replace(name string, create func(dir *os.Root, temporary string) error) error {
 	d, err := u.enter(path.Dir(name))
 	if err != nil {
 		return err
 	}
-	if info, err := d.Lstat(path.Base(name)); err == nil && info.Mode().Type()&^fs.ModeSymlink != 0 {
-		return fmt.Errorf("%.200q is a directory, device, pipe or socket, which a file can't replace: %w", name, errs.Conflict)
-	}
 	if err := u.charge(); err != nil {
 		return err
+	}
+	return d.replace(name, create)
+}
+
+// replace is unpacker.replace for a name in d, once the file is charged.
+func (d *directory) replace(name string, create func(dir *os.Root, temporary string) error) error {
+	if info, err := d.Lstat(path.Base(name)); err == nil && info.Mode().Type()&^fs.ModeSymlink != 0 {
+		return fmt.Errorf("%.200q is a directory, device, pipe or socket, which a file can't replace: %w", name, errs.Conflict)
 	}
 	temporary := ".mezzo-" + rand.Text()
 	defer d.Remove(temporary) // it also remains if it is a hard link to name
@@ -348,12 +372,25 @@ func (u *unpacker) addSymlink(name string, h *tar.Header) error {
 	})
 }
 
-func (u *unpacker) writeFile(dir *os.Root, name string, h *tar.Header, content io.Reader) error {
-	f, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, fs.FileMode(h.Mode&0o755))
-	if err != nil {
+var errNameTaken = fmt.Errorf("the name is taken: %w", errs.Conflict)
+
+// writeFile creates a new file. After an error, there is none.
+//
+// Errors: errNameTaken, before it has read any content; those of fill.
+func (u *unpacker) writeFile(dir *os.Root, name string, h *tar.Header, content io.Reader) (err error) {
+	// O_NONBLOCK means nothing for a file, but package os would otherwise set and clear it with four system calls.
+	f, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NONBLOCK, fs.FileMode(h.Mode&0o755))
+	if errors.Is(err, fs.ErrExist) {
+		return errNameTaken
+	} else if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer func() {
+		f.Close()
+		if err != nil {
+			_ = dir.Remove(name) // the first error counts
+		}
+	}()
 	if err := u.fill(f, h.Size, content); err != nil {
 		return err
 	}
@@ -368,7 +405,7 @@ func (u *unpacker) writeFile(dir *os.Root, name string, h *tar.Header, content i
 
 // fill writes all of content to f, with holes in place of zeros. It must have size bytes, unless size is negative.
 func (u *unpacker) fill(f *os.File, size int64, content io.Reader) error {
-	for done := int64(0); ; {
+	for done, written := int64(0), int64(0); ; { // written is where the last data ends
 		n, err := io.ReadFull(content, u.buf)
 		ended := err == io.EOF || err == io.ErrUnexpectedEOF // a wrapped one reports damage
 		undeclared := int64(0)
@@ -383,6 +420,8 @@ func (u *unpacker) fill(f *os.File, size int64, content io.Reader) error {
 			return ErrCutOff
 		case err != nil && !ended:
 			return err
+		case n == 0 && written == done:
+			return nil
 		case n == 0:
 			return f.Truncate(done)
 		case u.in != nil && u.moved-u.in.bytes > u.MaxHoles: // they take time, in which no read shows that the caller has given up
@@ -394,6 +433,7 @@ func (u *unpacker) fill(f *os.File, size int64, content io.Reader) error {
 			if _, err := f.WriteAt(u.buf[:n], done); err != nil {
 				return err
 			}
+			written = done + int64(n)
 		}
 		done += int64(n)
 		u.advance(n)

@@ -1,8 +1,7 @@
 package tarball
 
 import (
-	"compress/flate"
-	"compress/gzip"
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/klauspost/compress/flate"
+	"github.com/klauspost/compress/gzip"
 	"golang.org/x/sys/unix"
 
 	"mezzo/api/errs"
@@ -66,7 +67,7 @@ func UnpackVolume(ctx context.Context, r io.Reader, dir string, minFree func() C
 }
 
 func unpackCompressed(ctx context.Context, r io.Reader, root *os.Root, room *headroom) error {
-	content, err := gzip.NewReader(r)
+	content, err := gzip.NewReader(bufio.NewReaderSize(r, chunkBytes))
 	if err != nil {
 		return err
 	}

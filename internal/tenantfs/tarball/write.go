@@ -162,6 +162,9 @@ func (p *packer) changed(info fs.FileInfo) bool {
 
 // checkUnchanged returns errChanged if a file that was read has changed after p.since.
 func (p *packer) checkUnchanged(f *os.File) error {
+	if p.since.IsZero() {
+		return nil
+	}
 	info, err := f.Stat()
 	if err == nil && p.changed(info) {
 		return errChanged
