@@ -23,16 +23,10 @@ type socket struct {
 
 // dialSocket opens a WebSocket. The response is not nil if the server has refused.
 func dialSocket(ctx context.Context, hc http.Client, target string, header http.Header, answered func()) (*socket, *http.Response, error) {
-	below, transport := &joiner{}, cmp.Or(hc.Transport, http.DefaultTransport)
-	hc.Transport = httpcall.Transport(func(r *http.Request) (*http.Response, error) {
-		resp, err := transport.RoundTrip(r)
-		if err == nil && resp.StatusCode == http.StatusSwitchingProtocols {
-			if conn, ok := resp.Body.(io.ReadWriteCloser); ok {
-				below.ReadWriteCloser, resp.Body = conn, below
-			}
-		}
-		return resp, err
-	})
+	below := &joiner{}
+	if hc.Transport != nil { // the default transport is left alone, and below stays unused
+		hc.Transport = below.insertInto(hc.Transport)
+	}
 	ws, resp, err := websocket.Dial(ctx, target, &websocket.DialOptions{HTTPClient: &hc, HTTPHeader: header})
 	if err != nil {
 		return nil, resp, err
@@ -68,6 +62,19 @@ type joiner struct {
 	pending []byte
 }
 
+// insertInto returns a transport that puts j on top of the connection of a WebSocket.
+func (j *joiner) insertInto(transport http.RoundTripper) http.RoundTripper {
+	return httpcall.Transport(func(r *http.Request) (*http.Response, error) {
+		resp, err := transport.RoundTrip(r)
+		if err == nil && resp.StatusCode == http.StatusSwitchingProtocols {
+			if conn, ok := resp.Body.(io.ReadWriteCloser); ok {
+				j.ReadWriteCloser, resp.Body = conn, j
+			}
+		}
+		return resp, err
+	})
+}
+
 func (j *joiner) Write(b []byte) (int, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -84,10 +91,12 @@ func (j *joiner) hold() {
 	j.holding = true
 }
 
-func (j *joiner) flush() error {
+func (j *joiner) flush() (err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	_, err := j.ReadWriteCloser.Write(j.pending)
+	if len(j.pending) > 0 {
+		_, err = j.ReadWriteCloser.Write(j.pending)
+	}
 	j.holding, j.pending = false, j.pending[:0]
 	return err
 }
