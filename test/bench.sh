@@ -13,6 +13,9 @@
 #   queue      an array of 1,000 short tasks and their CPU time, compared with Slurm (SLOTS=16); the same on simulated agents, and
 #              10,000 waiting jobs (AGENTS=1000); only if it is named
 #              (ONLY=runc,crun,base,slurm,tuned chooses rows of the first part, and skips the rest; BASE=/path/to/mezzo, TASKS=1000)
+#   features   the CPU time of every other feature through the CLI, the API and Python, on a small and a large input, beside the plain
+#              tool (ONLY=accounts,compose,services,output,files,images,queue; QUICK=1 leaves out the large inputs;
+#              BASE=/path/to/mezzo measures that binary first); only if it is named
 #   history    CPU time and allocations of a master and an agent, first new and then with full histories; about 9 minutes, and only
 #              if it is named (IDLE=2m, PROFILES=DIR)
 #   sharing    the workloads of `make frameworks` on 1,000 simulated agents, with simulated time (AGENTS=5)
@@ -57,6 +60,9 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 		if [ -z "${ONLY:-}" ]; then
 			go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-1000}" -only queue ${CLOSED:+-closed}
 		fi ;;
+	features) test/deps.sh demo && for bin in ${BASE:+"$BASE"} bin/mezzo; do
+		echo "== $bin" && python3 -B test/bench/features/main.py --bin "$bin" --only "${ONLY:-}" ${QUICK:+--quick}
+	done ;;
 	history) test/deps.sh native && go build -o bin/historybench ./test/bench &&
 		unshare -n sh -c 'ip link set lo up && exec "$@"' sh bin/historybench -history -idle "${IDLE:-2m}" ${PROFILES:+-profiles "$PROFILES"} ;;
 	sharing) go run ./test/bench/sharing -agents "${AGENTS:-1000}" ;;
@@ -82,7 +88,7 @@ for name in ${*:-allocator parts replog launch api scale services sharing securi
 	default-snapshots) go test ./agent/volume/operation -run '^$' -bench "Default/${ONLY:-}" -benchtime 1x -timeout 0 | sed -n 's/.*FIGURE //p; /^ok\|FAIL/p' ;;
 	page) go build -o bin/scalebench ./test/bench/scale && bin/scalebench -agents "${AGENTS:-10000}" -only page -window 30s -rounds "${ROUNDS:-5}" ${PROFILES:+-profiles "$PROFILES"} $([ -n "${STAY:-}" ] && echo -stay || echo -closed) ;;
 	*)
-		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, queue, history, sharing, replay, security, agent, network, https, isolation, oversubscription, peers, volumes, default-snapshots, page" >&2
+		echo "bench: unknown benchmark $name; choose from allocator, parts, replog, launch, run, api, scale, services, queue, features, history, sharing, replay, security, agent, network, https, isolation, oversubscription, peers, volumes, default-snapshots, page" >&2
 		exit 1
 		;;
 	esac

@@ -108,7 +108,7 @@ upgrade: build ## upgrade a busy cluster from the latest release, one machine at
 	$(SUITE) ./test/chaos/faults -run TestLastRelease -release "$$release"
 
 BENCH ?=
-bench: build ## run benchmarks; BENCH=allocator, parts, replog, launch, run, api, scale, services, queue, history, sharing, replay, security, agent, network, https, isolation, peers, volumes or page selects one; MARKDOWN=1 prints tables for docs/reference/performance.md
+bench: build ## run benchmarks; BENCH=allocator, parts, replog, launch, run, api, scale, services, queue, features, history, sharing, replay, security, agent, network, https, isolation, peers, volumes or page selects one; MARKDOWN=1 prints tables for docs/reference/performance.md
 	@test/bench.sh $(BENCH)
 
 FUZZTIME ?= 20s
