@@ -54,15 +54,21 @@ func (q *Queue) List(now time.Time, array string) api.Queue {
 	q.store.SetNow(now)
 	q.store.Budget.Reset()
 	out := api.Queue{Jobs: []api.OneOff{}, Defaults: q.defaults}
-	rows := map[string]int{} // by ID: the index in out.Jobs, or -1 if it is omitted
+	if array == "" {
+		out.Jobs = slices.Grow(out.Jobs, min(len(q.jobs), api.MaxQueueShown))
+	}
+	rows := make(map[string]int, cap(out.Jobs)) // by ID: the index in out.Jobs, or -1 for an array that is omitted
 	add := func(id string) (row *api.OneOff) {
 		if _, known := rows[id]; !known && len(out.Jobs) < api.MaxQueueShown {
 			job, _ := q.Get(id)
 			job.FailsOn = q.describeFailures(id)
 			rows[id], out.Jobs = len(out.Jobs), append(out.Jobs, job)
 		} else if !known {
-			rows[id] = -1
 			out.Omitted++
+			if q.arrays[id] == nil { // A single job comes only once.
+				return nil
+			}
+			rows[id] = -1
 		}
 		if rows[id] < 0 {
 			return nil
