@@ -2,6 +2,7 @@
 package containerizer
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,19 +38,28 @@ func mayBeLeftover(err error) bool {
 // may try again later.
 func IsDaemonUnavailable(err error) bool { return errdefs.IsUnavailable(err) }
 
+// stateError is an answer of containerd that one of the agent's own objects is missing or in another state, as after the death of a shim.
+type stateError struct{ error }
+
+func (e stateError) Unwrap() error { return e.error }
+
+// IsDaemonState reports whether the class errs.NotFound or errs.Conflict of an error is about containerd's records, and not about
+// something that a Spec names.
+func IsDaemonState(err error) bool { return errors.As(err, new(stateError)) }
+
 // classify wraps an error from containerd's client with the matching class from package errs.
 func classify(err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errdefs.IsNotFound(err):
-		return fmt.Errorf("%w: %w", err, errs.NotFound)
+		return fmt.Errorf("%w: %w", stateError{err}, errs.NotFound)
 	case errdefs.IsAlreadyExists(err):
 		return fmt.Errorf("%w: %w", err, errs.Exists)
 	case errdefs.IsInvalidArgument(err):
 		return fmt.Errorf("%w: %w", err, errs.Invalid)
 	case errdefs.IsFailedPrecondition(err):
-		return fmt.Errorf("%w: %w", err, errs.Conflict)
+		return fmt.Errorf("%w: %w", stateError{err}, errs.Conflict)
 	case errdefs.IsUnavailable(err):
 		return fmt.Errorf("%w: %w", err, errs.Unavailable)
 	case strings.Contains(err.Error(), "no space left on device"):
@@ -115,8 +125,20 @@ func explainRuntime(err error, program string) error {
 	case fromRunc && containsAny(text, "permission denied", "is a directory"),
 		containsAny(text, "open executable: ", "` exists but it is not executable", "` is not a regular file"):
 		return commandNotExecutable(program)
+	case refusesSpec(text):
+		return fmt.Errorf("create process: %w: %w", err, errs.Invalid)
 	}
 	return fmt.Errorf("create process: %w", classify(err))
+}
+
+// refusesSpec reports whether a runtime says that it can't apply a container's own mounts, directory, limits or kernel settings. The
+// same steps also fail if the machine has run out of something.
+func refusesSpec(text string) bool {
+	_, cause, isCreate := strings.Cut(strings.ToLower(text), "oci runtime create failed")
+	isShortage := containsAny(cause, "no space left", "quota exceeded", "cannot allocate memory", "temporarily unavailable", "too many open")
+	return isCreate && !isShortage && containsAny(cause,
+		"during container init", "oom-killed", "rlimit", "sysctl", // runc
+		"chdir", "mount `", "mkdir `", "/proc/sys/") // crun
 }
 
 func containsAny(text string, parts ...string) bool {

@@ -3,7 +3,30 @@ package containerizer
 import (
 	"errors"
 	"testing"
+
+	"github.com/containerd/errdefs"
+
+	"mezzo/api/errs"
 )
+
+// TestRuntimeRefusesSpec checks that a runtime's error blames the Spec only if it names a step that depends on the Spec, and no shortage.
+func TestRuntimeRefusesSpec(t *testing.T) {
+	const runc = "runc create failed: unable to start container process: error during container init: "
+	for text, want := range map[string]bool{
+		runc + `error mounting "/x" to rootfs at "/bin": not a directory`:                          true,
+		runc + "unable to join session keyring: unable to create session key: disk quota exceeded": false,
+		"chdir: Not a directory": true,
+		"exit status 1":          false,
+	} {
+		err := explainRuntime(errors.New("failed to create shim task: OCI runtime create failed: "+text), "sh")
+		if errors.Is(err, errs.Invalid) != want {
+			t.Errorf("%q: got %v; want errs.Invalid: %t", text, err, want)
+		}
+	}
+	if !IsDaemonState(classify(errdefs.ErrNotFound)) || IsDaemonState(commandMissing("sh")) {
+		t.Error("IsDaemonState does not tell a missing record from a missing command")
+	}
+}
 
 // TestBundleTaken checks which error messages mean that containerd is still cleaning up an earlier
 // attempt to create the container. The shim then fails to start, because its directory (the bundle)

@@ -20,6 +20,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"mezzo/api/errs"
+	"mezzo/internal/liveness/transfer"
 )
 
 // classify wraps an error from containerd or a registry with a human-readable explanation and a
@@ -71,6 +72,8 @@ func explain(err error) (sentence string, class error) {
 		return missingSentence, errs.NotFound
 	case errdefs.IsUnavailable(err):
 		return "containerd cannot be reached", errs.Unavailable
+	case transfer.OfError(err) == nil, errors.Is(err, http.ErrSchemeMismatch): // such as a mistyped host name
+		return unreachableSentence, errs.Invalid
 	case errors.As(err, &netErr), errors.As(err, &urlErr):
 		return unreachableSentence, errs.Unavailable
 	case errdefs.IsInvalidArgument(err), errdefs.IsNotImplemented(err):

@@ -10,7 +10,6 @@ import (
 	"math/big"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	"github.com/opencontainers/go-digest"
@@ -47,17 +46,15 @@ type location struct {
 	refusal error    // the leader's final answer, if it is no
 }
 
-// locateTimeout is how long locate keeps asking. It outlasts an election.
-const locateTimeout = time.Minute
-
-// locate finds a master that has a manifest or blob of an owner. path is "/NAME/manifests/…" or "/NAME/blobs/…".
+// locate finds a master that has a manifest or blob of an owner. path is "/NAME/manifests/…" or "/NAME/blobs/…". It tries as
+// often as any download does, which outlasts an election. After a longer outage, the task's framework launches it again.
 //
 // Errors: errs.NotFound, errs.Forbidden, errs.Unavailable; errs.Unsupported if m is nil.
 func (m *Masters) locate(ctx context.Context, owner, path string) (location, error) {
 	if m == nil {
 		return location{}, fmt.Errorf("this agent has no masters to fetch uploads from: %w", errs.Unsupported)
 	}
-	start, retry := time.Now(), liveness.NewRetry(backoff.Cluster)
+	retries := transfer.NewRetries(backoff.External)
 	for timeouts := 0; ; {
 		round, cancel := context.WithTimeoutCause(ctx, liveness.Patience(timeouts), liveness.ErrSilent)
 		at, err := m.askAll(round, owner, path)
@@ -65,14 +62,15 @@ func (m *Masters) locate(ctx context.Context, owner, path string) (location, err
 			timeouts++
 		}
 		cancel()
-		switch {
-		case err == nil:
+		if err == nil {
 			return at, at.refusal
-		case ctx.Err() == nil && time.Since(start) > locateTimeout:
+		}
+		wait, again := retries.Next(&transfer.Failure{})
+		if !again && ctx.Err() == nil {
 			const why = "no master delivers it; `mezzo image ls` shows their state"
 			return location{}, fmt.Errorf("%s: %s: %w", why, errs.Text(err), errs.Unavailable)
 		}
-		if err := pause.For(ctx, retry.Next()); err != nil {
+		if err := pause.For(ctx, wait); err != nil {
 			return location{}, err
 		}
 	}

@@ -50,6 +50,9 @@ func (w *worker) openHTTP(ctx context.Context) (stream, error) {
 		if closed, ok := errors.AsType[closedError](err); ok {
 			return stream{}, closed
 		}
+		if err != nil && transfer.OfError(err) == nil { // such as a mistyped host name
+			return stream{}, fmt.Errorf("%w: %w", err, errs.Invalid)
+		}
 		if err != nil {
 			return stream{}, fmt.Errorf("%w: %w", err, errs.Unavailable)
 		}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"mezzo/agent/core"
@@ -16,8 +18,9 @@ import (
 	"mezzo/internal/pause"
 )
 
-// This file decides whose fault a failed launch is. The error can't tell: a broken runtime and a bad mount fail in the same call, and
-// a tenant can choose much of the text. So the agent tests itself, with nothing of the tenant's.
+// This file decides whose fault a failed launch is. The error can't show that the agent is sick: a broken runtime and a bad mount fail
+// in the same call, and a tenant can choose much of the text. So the agent tests itself, with nothing of the tenant's. If it is healthy,
+// the task is at fault only for the errors that isTasksOwn knows. See docs/design/jobs.md#blocked-launches.
 
 // A Judge tests the agent after a launch has failed, or while one takes long. It returns what is wrong with the agent, or nil. failure
 // is nil for a launch that has not ended. A Judge blocks, so only workers may call it.
@@ -68,14 +71,17 @@ func (r *Runner) startWatched(l *launch, judge Judge) (excuse error) {
 	return excuse
 }
 
-// assignFault gives the error of a failed launch the code reasons.AgentFault, if the agent is sick. excuse is what is known
-// to be wrong with the agent, or nil. ctx ends if the task is killed.
+// assignFault gives the error of a failed launch the code reasons.AgentFault if the agent is sick, and otherwise reasons.LaunchBlocked,
+// unless the error is the task's own. excuse is what is known to be wrong with the agent, or nil. ctx ends if the task is killed.
 //
 //mezzo:readstext only to shorten a message
 func (l *launch) assignFault(ctx context.Context, judge Judge, excuse error) {
 	_, reachedCommand := errors.AsType[*containerizer.CommandError](l.err)
-	wasRefused := errors.Is(l.err, errs.Forbidden) || errors.Is(l.err, lease.ErrRunOut)
-	if l.ownFault || reachedCommand || wasRefused {
+	if l.ownFault || reachedCommand || errors.Is(l.err, errs.Forbidden) {
+		return
+	}
+	if errors.Is(l.err, lease.ErrRunOut) { // The masters were out of reach.
+		l.err = reasons.With(reasons.LaunchBlocked, l.err)
 		return
 	}
 	if excuse == nil && ctx.Err() == nil {
@@ -86,5 +92,23 @@ func (l *launch) assignFault(ctx context.Context, judge Judge, excuse error) {
 	}
 	if excuse != nil {
 		l.err = reasons.With(reasons.AgentFault, l.err)
+	} else if reasons.Of(l.err) == "" && !isTasksOwn(l.err) {
+		l.err = reasons.With(reasons.LaunchBlocked, l.err)
 	}
+}
+
+// ownErrors are the errors of a launch that no wait cures. The agent's test container makes the same system calls as a task, so on a
+// healthy agent the kernel refuses their arguments only because of the task's own paths and settings.
+var ownErrors = []error{
+	errs.Invalid, errs.NotFound, errs.Conflict, errs.Unsupported, errs.Corrupt,
+	syscall.EINVAL, syscall.ENOTDIR, syscall.EISDIR, syscall.ELOOP, syscall.ENAMETOOLONG, syscall.E2BIG, syscall.EOPNOTSUPP,
+	syscall.EACCES, syscall.EPERM, syscall.EROFS,
+}
+
+// isTasksOwn reports whether the error of a launch on a healthy agent is known to come from what the task asks for.
+func isTasksOwn(err error) bool {
+	if errors.Is(err, errs.Exhausted) || errors.Is(err, errs.Unavailable) || containerizer.IsDaemonState(err) {
+		return false
+	}
+	return slices.ContainsFunc(ownErrors, func(own error) bool { return errors.Is(err, own) })
 }

@@ -3,10 +3,13 @@ package runner
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"syscall"
 	"testing"
 	"time"
 
 	"mezzo/agent/core"
+	"mezzo/agent/masterlink/lease"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/reasons"
 )
@@ -18,15 +21,22 @@ func (b *bench) judgeWith(result error) {
 	b.cfg.Judge = func() Judge { return func(context.Context, error) error { return result } }
 }
 
-// TestWhoseFault checks that only the agent's own test makes a failed launch its fault.
+// TestWhoseFault checks that only the agent's own test makes a failed launch its fault, and only a known error the task's.
 func TestWhoseFault(t *testing.T) {
 	for name, c := range map[string]struct {
 		failure, verdict error
 		want             reasons.Code
 	}{
-		"the test fails too":    {errBroken, errSick, reasons.AgentFault},
-		"the test passes":       {errBroken, nil, ""},
-		"the task is forbidden": {errs.Forbidden, errSick, ""},
+		"the test fails too":                {errBroken, errSick, reasons.AgentFault},
+		"the test passes":                   {errBroken, nil, reasons.LaunchBlocked},
+		"the disk is short":                 {errs.Exhausted, nil, reasons.LaunchBlocked},
+		"the registry is busy":              {errs.Unavailable, nil, reasons.LaunchBlocked},
+		"the lease has run out":             {lease.ErrRunOut, nil, reasons.LaunchBlocked},
+		"the image is missing":              {errs.NotFound, nil, ""},
+		"the password is refused":           {errs.Invalid, nil, ""},
+		"a path leads through a file":       {&fs.PathError{Op: "open", Path: "/a/b", Err: syscall.ENOTDIR}, nil, ""},
+		"only the cleanup misses something": {errors.Join(errs.Exhausted, errs.NotFound), nil, reasons.LaunchBlocked},
+		"the task is forbidden":             {errs.Forbidden, errSick, ""},
 	} {
 		onBench(t, name, func(b *bench) {
 			b.judgeWith(c.verdict)

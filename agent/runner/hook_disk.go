@@ -33,7 +33,6 @@ func (h diskHook) prepare(l *launch) error {
 		defer done()
 		if cause := context.Cause(ctx); l.err != nil && errors.Is(cause, errs.Exhausted) {
 			// What the launch has written would keep the disk full until the next collection.
-			l.ownFault = true
 			l.err = errors.Join(cause, tenantfs.Empty(context.WithoutCancel(ctx), l.Plan.Spec.Sandbox))
 		}
 	})

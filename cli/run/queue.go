@@ -122,7 +122,7 @@ func jobDetails(job *services.OneOff) string {
 	case job.Ended.IsZero() && job.Host != "":
 		text = "task " + services.TaskOf(job.ID, job.Retried) + " on " + job.Host
 		text += output.OrEmpty(job.Size.Borrowed, ", on borrowed capacity")
-	default:
+	case !strings.HasSuffix(job.WaitsFor, job.Message): // The wait after a blocked launch quotes it.
 		text = job.Message
 	}
 	if source := job.SizeSource.Text(); source != "" && job.SizeSource != services.SizeDefault && job.Ended.IsZero() {

@@ -35,7 +35,7 @@ func addWebhooks(
 			}
 			ofDisks := catalog.OldDiskAlerts(backup.Paused(ens.State()), r.Reverted)
 			ofWork := views.Alerts(time.Now(), r.Projects, r.Volumes, r.Failed)
-			return slices.Concat(ofWork, catalog.ShimAlerts(r.Shims), r.Sick, r.Avoided, ofSites, ofDisks, clocks()), err
+			return slices.Concat(ofWork, catalog.ShimAlerts(r.Shims), r.Sick, r.Avoided, r.Blocked, ofSites, ofDisks, clocks()), err
 		},
 	})
 	// The handler checks view_services and manage_services for the team of the request.

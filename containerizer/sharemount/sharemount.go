@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -72,7 +73,7 @@ func openPath(path, root string, check func(*os.File) error) (Tree, error) {
 		return Tree{}, &os.PathError{Op: "stat", Path: root, Err: err}
 	}
 	if st.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0 { // The task would take the empty mount point for its data.
-		return Tree{}, fmt.Errorf("nothing is mounted at %s on this agent; mount the shared storage there: %w", root, errs.NotFound)
+		return Tree{}, fmt.Errorf("nothing is mounted at %s on this agent; mount the shared storage there: %w", root, errs.Unavailable)
 	}
 	// A tenant could plant a symlink that leads to the directory of another.
 	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS}
@@ -113,6 +114,9 @@ func openExport(ctx context.Context, s shares.Share) (Tree, error) {
 		return Tree{}, err
 	}
 	addrs, err := liveness.LookupHost(ctx, s.Server)
+	if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsNotFound {
+		return Tree{}, fmt.Errorf("%w: %w", err, errs.NotFound)
+	}
 	if err != nil {
 		return Tree{}, err
 	}
@@ -201,6 +205,9 @@ func explain(err error) error {
 	}[errno]
 	if cause == "" {
 		return err
+	}
+	if errno == unix.ENOENT {
+		return fmt.Errorf("%s: %w: %w", cause, err, errs.NotFound)
 	}
 	return fmt.Errorf("%s: %w", cause, err)
 }

@@ -125,7 +125,7 @@ func (c *call) me() (any, error) {
 }
 
 func (c *call) overview() (any, error) {
-	all := c.external.services.get(c, briefly, (*term).fetchServices)
+	all := c.external.services.get(c, briefly, (*term).fetchServices).services
 	return read(c, func(x *catalog.Catalog) (api.Overview, error) { return x.Overview(c.visibility, all), nil })
 }
 

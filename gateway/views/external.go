@@ -20,9 +20,15 @@ import (
 
 // external has what snapshots lack. It is read from the master's API for all callers together, and only on demand.
 type external struct {
-	services source[[]catalog.Service]
+	services source[workloads]
 	volumes  source[[]api.Volume]
 	masters  source[[]api.Master]
+}
+
+// workloads is what the orchestrator's status says. It is the zero value if the orchestrator does not answer.
+type workloads struct {
+	services []catalog.Service
+	blocked  []services.BlockedJobs
 }
 
 // How long a request waits for a source, from the start of its fetch. It then goes on with the previous value.
@@ -125,8 +131,9 @@ func (s *source[V]) start(t *term, fetch func(*term) (V, int)) {
 }
 
 func (c *call) readExternalState() catalog.ExternalState {
+	work := c.external.services.get(c, briefly, (*term).fetchServices)
 	return catalog.ExternalState{
-		Services: c.external.services.get(c, briefly, (*term).fetchServices),
+		Services: work.services, BlockedJobs: work.blocked,
 		Volumes:  c.external.volumes.get(c, briefly, (*term).fetchVolumes),
 		Masters:  c.external.masters.get(c, briefly, (*term).fetchMasters),
 		Failures: c.cfg.Failures(), Suspended: c.cfg.Suspended, Pause: c.cfg.Pause(), AccessProblems: c.cfg.AccessProblems(),
@@ -152,8 +159,8 @@ func (t *term) fetch(target string, v any) int {
 // maxMessageBytes limits the message of a service.
 const maxMessageBytes = 2000
 
-// fetchServices returns nil if the orchestrator does not answer.
-func (t *term) fetchServices() (all []catalog.Service, bytes int) {
+func (t *term) fetchServices() (_ workloads, bytes int) {
+	var all []catalog.Service
 	var status services.Status
 	bytes = t.fetch(services.Path+"?team=*&tasks=false", &status)
 	if status.Projects != nil {
@@ -165,7 +172,7 @@ func (t *term) fetchServices() (all []catalog.Service, bytes int) {
 			Message: "Its scheduler is busy or has failed, so the lists lack its services and volumes.",
 		})
 	}
-	return append(all, servicesOf(time.Now(), status.Projects)...), bytes
+	return workloads{append(all, servicesOf(time.Now(), status.Projects)...), status.BlockedJobs}, bytes
 }
 
 // returnWindow is how long a release that has gone back by itself needs attention.

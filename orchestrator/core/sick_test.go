@@ -2,6 +2,8 @@ package core
 
 import (
 	"slices"
+	"strconv"
+	"time"
 
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
@@ -16,6 +18,9 @@ type health struct {
 	broken     bool // its launches fail
 	forgetful  bool // it has no condition afterwards, as if it had recovered at once
 	conditions []*condition.Condition
+
+	isShort  bool // it is healthy, but blocks the launches that would exceed maxTasks
+	maxTasks int  // of those that run
 }
 
 // These verbs make agents sick.
@@ -23,6 +28,9 @@ type health struct {
 //	break_runtime HOST [forgetful]   its launches fail, and it notices that at the first one
 //	fail_disk HOST                   its disk is read-only
 //	fail_check HOST [unlisted]       its health check program fails; unlisted: only its offers say so yet
+//	short HOST [N]                   it is healthy, but blocks each launch while N tasks run there; the default is 0
+//	attention                        shows what needs attention because its launches are blocked
+//	abort TASK                       its agent reports that it was killed during its launch
 //	heal HOST
 //	repeat_fault TASK HOST           that agent says once more that it could not start the task
 //	id_in_use TASK                   the master refuses its launch, because it still has the earlier task
@@ -42,6 +50,20 @@ func init() {
 		"fail_disk": func(w *world, args []string) {
 			w.machine(args[0]).conditions = []*condition.Condition{{Type: new("DISK_FAILING"), Message: new("read-only")}}
 			w.listAgents()
+		},
+		"short": func(w *world, args []string) {
+			w.machine(args[0]).health = health{isShort: true, maxTasks: must(strconv.Atoi(append(args, "0")[1]))}
+		},
+		"attention": func(w *world, _ []string) {
+			for _, a := range w.core.BlockedLaunches() {
+				w.print("alert: %s; %s", a.Title, a.Next)
+			}
+			if b := w.core.OneOffs().Blocked(); b != nil {
+				w.print("blocked: %s for %v: %s", b.Title(), w.now.Sub(b.Since).Round(time.Second), b.Why)
+			}
+		},
+		"abort": func(w *world, args []string) {
+			w.end(w.task(args[0]), v1.TaskState_TASK_KILLED, v1.TaskStatus_REASON_TASK_KILLED_DURING_LAUNCH, "killed")
 		},
 		"heal": func(w *world, args []string) {
 			w.machine(args[0]).health = health{}
@@ -77,24 +99,28 @@ func (h *health) describe(a *master.Response_GetAgents_Agent) {
 }
 
 func agentFault(task string, m *machine) *v1.TaskStatus {
-	s := statusOf(task, m.id, v1.TaskState_TASK_FAILED)
-	s.Reason, s.Message = v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum(), new("runc is broken")
-	labels.AddReason(s, reasons.AgentFault)
+	s, code, message := statusOf(task, m.id, v1.TaskState_TASK_FAILED), reasons.AgentFault, "runc is broken"
+	if m.isShort {
+		code, message = reasons.LaunchBlocked, "no space"
+	}
+	s.Reason, s.Message = v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED.Enum(), &message
+	labels.AddReason(s, code)
 	return s
 }
 
-// failOnBrokenAgent ends a task that starts on an agent with a broken runtime, and reports whether it has.
+// failOnBrokenAgent ends a task that starts on an agent that is short or has a broken runtime, and reports whether it has.
 func (w *world) failOnBrokenAgent(p *process) bool {
 	m := p.agent
-	if !m.broken {
+	running := slices.DeleteFunc(w.on(m), func(other *process) bool { return other.state != v1.TaskState_TASK_RUNNING })
+	if isFull := m.isShort && len(running) >= m.maxTasks; !m.broken && !isFull {
 		return false
 	}
-	if !m.forgetful {
+	if m.broken && !m.forgetful {
 		m.conditions = []*condition.Condition{{Type: new("LAUNCH_FAILING"), Message: new("runc is broken")}}
 		w.listAgents()
 	}
 	w.dropTask(p)
 	delete(w.ran, p.Task)
-	w.updates = slices.Concat(w.updates, []update{{m, agentFault(p.Task, m)}})
+	w.updates = slices.Concat(w.updates, []update{{m, statusOf(p.Task, m.id, v1.TaskState_TASK_STARTING)}, {m, agentFault(p.Task, m)}})
 	return true
 }

@@ -56,20 +56,28 @@ func view[T any](h *handler, r *http.Request, read func(tenant.View, api.Scope) 
 }
 
 func (h *handler) serveStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
-	status := api.Status{LastEvent: h.Events.Newest()}
+	status := api.Status{LastEvent: h.Events.Newest(), Projects: []api.Project{}}
 	filter, err := taskFilterOf(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
-	status.Projects, status.Unknown, err = view(h, r, func(one tenant.View, scope api.Scope) []api.Project {
-		all := one.Projects(scope)
-		for _, p := range all {
+	teams, missing, err := view(h, r, func(one tenant.View, scope api.Scope) []api.Status {
+		own := api.Status{Projects: one.Projects(scope)}
+		for _, p := range own.Projects {
 			for i := range p.Services {
 				p.Services[i].Tasks = filter.apply(p.Services[i].Tasks)
 			}
 		}
-		return all
+		if scope.Project == "" {
+			own.BlockedJobs = one.BlockedJobs()
+		}
+		return []api.Status{own}
 	})
+	for _, own := range teams {
+		status.Projects = append(status.Projects, own.Projects...)
+		status.BlockedJobs = append(status.BlockedJobs, own.BlockedJobs...)
+	}
+	status.Unknown = missing
 	return status, err
 }
 

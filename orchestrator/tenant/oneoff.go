@@ -10,6 +10,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
@@ -314,8 +315,17 @@ func (t *tenant) verify(ctx context.Context, ref effect.TaskRef) {
 	query := &history.Query{Task: &ref.Task, FrameworkId: t.frameworkInfo().GetId()}
 	t.askHistory(ctx, t.framework, ref.Agent, query, func(h *master.Response_GetHistory) {
 		if h != nil {
-			isTask := func(r *history.Record) bool { return query.MatchRecord(r) == history.MatchesID } // "job.1" also finds "job.10"
-			t.handle(event.Verified{Task: ref.Task, Unseen: !slices.ContainsFunc(h.GetRecords(), isTask)})
+			mayHaveRun := func(r *history.Record) bool {
+				return query.MatchRecord(r) == history.MatchesID && !launchHasFailed(r) // "job.1" also finds "job.10"
+			}
+			t.handle(event.Verified{Task: ref.Task, Unseen: !slices.ContainsFunc(h.GetRecords(), mayHaveRun)})
 		}
+	})
+}
+
+// launchHasFailed reports whether a record proves that its program never began. A blocked launch leaves one under the ID of the next.
+func launchHasFailed(r *history.Record) bool {
+	return slices.ContainsFunc(r.GetTask().GetStatuses(), func(s *v1.TaskStatus) bool {
+		return s.GetReason() == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED
 	})
 }

@@ -17,6 +17,7 @@ type Report struct {
 	Reverted []api.RevertedDisk
 	Sick     []webhooks.Alert // about the conditions of agents
 	Avoided  []webhooks.Alert // about the agents that its workloads avoid
+	Blocked  []webhooks.Alert // about its workloads that can't start
 }
 
 // Report returns the state of a team, with the one-off jobs that have failed after the one with a serial number. It asks no agent,
@@ -32,7 +33,7 @@ func (set *Set) Report(ctx context.Context, team string, failedAfter uint64) (r 
 		r = Report{
 			Projects: one.projectsOf(api.Scope{}), Volumes: one.volumesOf(api.Scope{}), Failed: one.core.FailedJobs(failedAfter),
 			Shims: one.core.ShimFaults(), Reverted: one.core.RevertedDisks(), Sick: one.core.SickAgents(),
-			Avoided: one.core.AvoidedAgents(time.Now()),
+			Avoided: one.core.AvoidedAgents(time.Now()), Blocked: one.core.BlockedLaunches(),
 		}
 		return nil
 	})

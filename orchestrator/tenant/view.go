@@ -44,6 +44,16 @@ func (v View) Spec(project, service string) *spec.Service { return v.t.core.Spec
 // Projects returns the state of the projects in a scope.
 func (v View) Projects(scope api.Scope) []api.Project { return v.t.projectsOf(scope) }
 
+// BlockedJobs describes the one-off jobs whose launches have been blocked for long. The result has at most one entry.
+func (v View) BlockedJobs() []api.BlockedJobs {
+	b := v.t.core.OneOffs().Blocked()
+	if b == nil {
+		return nil
+	}
+	b.Team = v.t.team
+	return []api.BlockedJobs{*b}
+}
+
 // Versions returns the kept versions of a service, as c sees them.
 func (v View) Versions(c access.Caller, scope api.Scope) []api.Version {
 	all, own := v.t.core.Versions(scope.Project, scope.Service), &grant.Grant{Users: v.t.author(c).Grant.GetUsers()}

@@ -72,6 +72,9 @@ func (u *user) await(name, id string) result {
 	r := u.mezzo("queue wait %s", id)
 	if match := regexp.MustCompile(fmt.Sprintf("(?m)^%s\t([A-Z_]+)", id)).FindStringSubmatch(r.output); match != nil {
 		u.record(checker.Event{Kind: checker.Ended, Name: name, Text: match[1], Code: r.code, Output: r.output})
+		if match[1] == "FAILED" {
+			u.countUnstarted(name, id)
+		}
 	}
 	return r
 }

@@ -144,6 +144,9 @@ func (u *user) collect(job producer) result {
 // prerequisites needs at most three rounds: to wait for what runs, to retry what has failed or is lost, and to wait again.
 func (u *user) collectAll(job producer, longestChain int) {
 	r := u.collect(job)
+	if r.code != 0 { // A retry would hide those failures.
+		u.countUnstarted(job.name, job.name)
+	}
 	for round := 0; r.code != 0 && round < 3*longestChain; round++ {
 		u.follow(r)
 		r = u.collect(job)

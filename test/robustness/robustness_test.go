@@ -123,6 +123,9 @@ func playSeed(t *testing.T, n *netns.Network, seed uint64) {
 	if *only == "lost" || *only == "" && seed%lossEvery == 0 {
 		playLostResults(w.newUser("lost", rand.New(rand.NewPCG(seed, 3))))
 	}
+	if *only == "full" || *only == "" && seed%fullEvery == 2 {
+		playFull(w.newUser("full", rand.New(rand.NewPCG(seed, 4))))
+	}
 	if *only == "disks" || *only == "" && seed%disksEvery == disksEvery-1 {
 		playOldDisks(w.newUser("disks", rand.New(rand.NewPCG(seed, 1))))
 	}

@@ -24,6 +24,7 @@ const (
 	NoClusterNetwork     Code = "no_cluster_network"     // the agent can't be in the cluster network at all
 
 	AgentFault      Code = "agent_fault"      // the launch has failed because of the agent, and the program has not started
+	LaunchBlocked   Code = "launch_blocked"   // the program has not started, and the error is not known to be the task's own
 	MachineShutdown Code = "machine_shutdown" // the agent has stopped the task, because its machine shuts down
 
 	NotListening     Code = "not_listening"     // a published port is closed, and the program may still be starting
@@ -44,6 +45,9 @@ const (
 	AgentSilent Code = "agent_silent" // the agent of a job's task does not answer
 	OnHold      Code = "on_hold"      // a user has put the job on hold
 )
+
+// IsBlockedLaunch reports whether the code says that a task's program has not started, and that another launch may succeed.
+func (c Code) IsBlockedLaunch() bool { return c == AgentFault || c == LaunchBlocked }
 
 // With returns an error with the text and the class of err, for which Of returns code.
 func With(code Code, err error) error { return &coded{err, code} }

@@ -14,6 +14,8 @@ import (
 type Status struct {
 	Unknown
 	Projects []Project `json:"projects"` // sorted by team and name
+	// BlockedJobs has an entry for each team with one-off jobs that can't start. It is empty if the request selects a project.
+	BlockedJobs []BlockedJobs `json:"blocked_jobs,omitempty"`
 	// LastEvent is the ID after which a stream of events continues this status without a gap.
 	LastEvent string `json:"last_event"`
 }

@@ -23,14 +23,15 @@ const (
 	Certificate Topic = "certificate" // a site has no certificate, or its certificate nears its end
 	Clock       Topic = "clock"       // a machine's clock differs from the others
 
-	Paused       Topic = "paused"        // the cluster is paused after a restore of the masters; a condition
-	RevertedDisk Topic = "reverted_disk" // an agent has returned with an older disk
-	AvoidedAgent Topic = "avoided_agent" // a job or a service avoids an agent, because its tasks keep failing there; a condition
+	Paused        Topic = "paused"         // the cluster is paused after a restore of the masters; a condition
+	RevertedDisk  Topic = "reverted_disk"  // an agent has returned with an older disk
+	AvoidedAgent  Topic = "avoided_agent"  // a job or a service avoids an agent, because its tasks keep failing there; a condition
+	BlockedLaunch Topic = "blocked_launch" // a job or a service has not been able to start for minutes; a condition
 )
 
 // IsCondition reports whether the alerts of a topic last, and have an end.
 func (t Topic) IsCondition() bool {
-	return slices.Contains([]Topic{Outage, CrashLoop, Snapshots, StuckShim, SickAgent, Certificate, Paused, AvoidedAgent, Clock}, t)
+	return slices.Contains([]Topic{Outage, CrashLoop, Snapshots, StuckShim, SickAgent, Certificate, Paused, AvoidedAgent, BlockedLaunch, Clock}, t)
 }
 
 // Verdict says whether the subject of an Alert needs attention.

@@ -63,6 +63,7 @@ func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Atte
 	all.addBackups(vis, o)
 	all.addAccess(vis, o)
 	all.addWaiting(c, vis, o.Services)
+	all.addBlockedJobs(vis, o)
 	out := api.Attention{Problems: []api.Problem{}, Kinds: map[string]int{}}
 	for _, kind := range problemKinds {
 		list := all[kind]
@@ -449,6 +450,22 @@ func (g group) describe(vis *Visibility, kind api.ProblemKind) api.Problem {
 		}
 	}
 	return p
+}
+
+// addBlockedJobs adds the one-off jobs that agents have not been able to start for minutes. Such a service or project's job has the
+// state "waiting".
+func (all findings) addBlockedJobs(vis *Visibility, o ExternalState) {
+	for _, b := range o.BlockedJobs {
+		if !vis.seesServicesOf(b.Team) {
+			continue
+		}
+		all.add(api.WaitingWork, secondsOf(b.Since), b.Team, func() api.Problem {
+			return api.Problem{
+				Title: b.Title() + " can't start", Detail: readable.Cut(b.Why, maxMessage), Next: "run `mezzo queue " + b.ID + "`",
+				Count: b.Count, Since: shown(b.Since), Target: api.Ref{Kind: api.KindRole, ID: b.Team, Name: b.Team},
+			}
+		})
+	}
 }
 
 // addWaiting adds the waits that won't end by themselves: one-off jobs that are too large for every agent, and frameworks whose

@@ -23,6 +23,8 @@ type ExternalState struct {
 	Volumes  []api.Volume // those of projects
 	Masters  []api.Master
 
+	BlockedJobs []services.BlockedJobs
+
 	Failures  []supervise.Failure // of the leader's components
 	Suspended []string            // the teams whose schedulers an admin has suspended
 	Pause     *backup.Restore     // nil unless the cluster is paused

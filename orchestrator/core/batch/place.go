@@ -15,7 +15,7 @@ import (
 
 // wantsRoom reports whether only room keeps a job that is no rank from starting.
 func (o *job) wantsRoom() bool {
-	return o.Store.Wanting[o.Service] && !o.array().Full() && !o.crowded()
+	return o.Store.Wanting[o.Service] && !o.array().Full() && !o.crowded() && !o.heldByArray()
 }
 
 // attempts has the sizes for which no present offer has enough CPUs and enough memory. That answers for many lanes in a few searches.

@@ -33,6 +33,7 @@ type members struct {
 	jobs    map[int]*job // by index
 	firsts  []*job       // those that have followers
 	awaited map[int]bool // the indexes of the elements that Queue.waiters has
+	trial   *state.Task  // the latest task that has tried for the array while its launches were blocked, or nil
 }
 
 // addArray adds an array or a gang that has no job yet.

@@ -24,7 +24,9 @@ func (o *rank) advance() {
 		o.noteEnd(gang.Failed, v1.TaskState_TASK_UNKNOWN, why, fmt.Sprintf("rank %d is lost: %s", r.Entry.Index, why))
 	}
 	if r.Entry.Index == 0 {
-		o.queue.ranksOf(o.array()).reconcile()
+		g := o.queue.ranksOf(o.array())
+		g.endWaitIfAllRun()
+		g.reconcile()
 	} else {
 		o.first().MarkDirty()
 	}
@@ -83,6 +85,9 @@ func (o *rank) noteEnd(end gang.End, last v1.TaskState, message, cause string) {
 }
 
 func (o *rank) heldBy() string {
+	if text := o.waitsForUnblocking(); text != "" {
+		return text
+	}
 	if wait := o.first().slot().NotBefore.Sub(o.Store.Now); wait > 0 {
 		return fmt.Sprintf("its next attempt, in %v", wait.Round(time.Second))
 	}

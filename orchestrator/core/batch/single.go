@@ -37,6 +37,7 @@ func (o *single) PrepareLaunch(t *state.Task, l *effect.Launch) {
 		next.rules.advance()
 	}
 	o.job.PrepareLaunch(t, l)
+	o.noteTrial(t)
 	if a := o.array(); a != nil {
 		l.Index, l.Elements = o.OneOff.Entry.Index, a.Shown.Array.Count
 	}
@@ -74,6 +75,9 @@ func (o *single) follow(t *state.Task, end onexit.End, message string) {
 	case onexit.Retry:
 		o.retry(t)
 	case onexit.Complete, onexit.GiveUp:
+		if end.Cause == onexit.BlockedTooLong {
+			o.failWaitingElements(message)
+		}
 		if end.Grows {
 			message += "; the next run of it gets more memory"
 		}
@@ -96,7 +100,7 @@ func (o *single) relaunch(t *state.Task, why string) {
 func (o *single) retry(t *state.Task) {
 	r := o.edit()
 	r.Shown.Retried++
-	r.Entry.Expires = time.Time{}
+	r.Entry.Expires, r.ReusesID = time.Time{}, false
 	o.waitAgain("task " + t.ID + " " + t.Summary())
 	o.slot().Edit().Failures = o.retriesUsed()
 	o.slot().BackOff(o.retriesUsed(), 0)
@@ -107,6 +111,8 @@ func (o *single) retriesUsed() int { return o.OneOff.Shown.Retried - o.OneOff.En
 
 func (o *single) heldBy() string {
 	switch a, wait := o.array(), o.slot().NotBefore.Sub(o.Store.Now); {
+	case o.waitsForUnblocking() != "":
+		return o.waitsForUnblocking()
 	case a.Full():
 		return fmt.Sprintf("another element to end: its array runs %d at a time", a.Parallel)
 	case o.crowded():

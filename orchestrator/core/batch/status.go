@@ -51,12 +51,12 @@ func lacksExitCode(status *v1.TaskStatus) bool {
 func (o *job) handleLastStatus(t *state.Task, status *v1.TaskStatus) {
 	r, writes := o.OneOff, len(t.Version.Writes) > 0
 	unknownToAgent := lifecycle.UnknownToMaster(status) || lifecycle.DroppedAtReregistration(status)
-	switch cause := lifecycle.CauseOf(t, status); {
+	cause, message := lifecycle.NoteWait(t, lifecycle.CauseOf(t, status), status.GetMessage())
+	switch {
 	case cause == onexit.Dropped && !r.Arrived:
 		o.launchAgain(t, "")
-	case cause == onexit.AgentFailed:
-		t.Slot.Drops = max(t.Slot.Drops, 1) // Even the first relaunch waits, so that the master has forgotten the task's ID by then.
-		o.launchAgain(t, readable.Cut("it could not start on "+t.Host+": "+status.GetMessage(), state.MaxLongMessageBytes))
+	case cause.IsBlocked():
+		o.awaitUnblocking(t, cause)
 	case cause.NoContainer() && r.AnyNetwork && labels.ReasonOf(status) == reasons.NoClusterNetwork:
 		t.Node.NoNetwork = readable.Cut(status.GetMessage(), state.MaxMessageBytes)
 		t.Node.NoNetworkUntil = o.Store.Now.Add(noNetworkTime)
@@ -69,11 +69,15 @@ func (o *job) handleLastStatus(t *state.Task, status *v1.TaskStatus) {
 	default:
 		o.describe(t, status)
 		o.countMeasurement(status)
+		if cause == onexit.BlockedTooLong {
+			o.edit().Shown.Message = readable.Cut(message, state.MaxLongMessageBytes)
+		}
 		if state.IsLost(status.GetState()) && writes {
 			t.RememberAbandoned()
 		}
 		lifecycle.Learn(t, status, cause)
 		lifecycle.End(t, status.GetState(), r.Shown.Message, cause)
+		o.noteAborted(status)
 	}
 }
 

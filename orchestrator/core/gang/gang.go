@@ -27,6 +27,7 @@ const (
 	Succeeded   End = "succeeded"
 	Failed      End = "failed"      // a restart costs a retry
 	Stopped     End = "stopped"     // the core has killed it because of another rank
+	Aborted     End = "aborted"     // likewise, but before its program began
 	Interrupted End = "interrupted" // by a drain or a preemption
 	Unstarted   End = "unstarted"   // its launch has provably started nothing
 	Final       End = "final"       // a user has killed it, or the master has refused it
@@ -120,7 +121,7 @@ func (g *Gang) Next(ranks []Rank, restarts int) Step {
 		return Wait
 	case killed, whole, ends[Final] > 0, restarts >= api.MaxRestarts:
 		return Finish
-	case ends[Unstarted] == len(ranks):
+	case ends[Unstarted] > 0 && ends[Unstarted]+ends[Aborted] == len(ranks):
 		return Restart
 	case !g.Attached && (g.Excused() || g.Failures < g.Retries):
 		return Restart

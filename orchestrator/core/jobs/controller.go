@@ -123,7 +123,7 @@ func (c *controller) TaskEnded(t *state.Task, end onexit.End) {
 		end.Cause = onexit.Unknown
 	}
 	own := t.Version.Spec
-	if t.NotePreemption(end.Cause) || end.Cause == onexit.AgentFailed {
+	if t.NotePreemption(end.Cause) || end.Cause.IsBlocked() {
 		r.Preempted = j.Store.Now
 	} else if end.Cause != onexit.Dropped { // The next wait is no longer due to a preemption.
 		sl.Edit().Preempted = 0

@@ -110,7 +110,7 @@ func (c *controller) reconcileRun(r *state.Run) {
 	})
 	timeout := v.Spec.Job.Timeout
 	began := state.Latest(state.Latest(r.Started, r.Preempted), j.Store.LimitsFrom)
-	if timeout > 0 && (waitsForRepair(j) || waitsAfterPreemption(j, r)) {
+	if timeout > 0 && (waitsForRepair(j) || waitsAfterPreemption(j, r) || isBlocked(j, r)) {
 		// The timeout starts again whenever a tenth of it has passed, which limits the writes.
 		step := max(timeout.D()/10, state.UnplacedTime)
 		if j.DueOrRequeue(began.Add(step)) {
@@ -185,6 +185,20 @@ func waitsAfterPreemption(j *state.Service, r *state.Run) bool {
 	return slices.ContainsFunc(j.Slots, func(sl *state.Slot) bool {
 		return sl.Run == r.Number && !sl.Retired && sl.Preempted > 0 && len(sl.Tasks) == 0
 	})
+}
+
+// isBlocked reports whether a run has no task that runs, because its launches are blocked.
+func isBlocked(j *state.Service, r *state.Run) (blocked bool) {
+	for _, sl := range j.Slots {
+		if sl.Run != r.Number || sl.Retired {
+			continue
+		}
+		if len(sl.Tasks) > 0 && !sl.Tasks[0].Running.IsZero() {
+			return false
+		}
+		blocked = blocked || sl.IsBlocked()
+	}
+	return blocked
 }
 
 // waitsForRepair reports whether a job has no task, and has been waiting for a sick agent.

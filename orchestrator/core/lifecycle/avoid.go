@@ -9,15 +9,15 @@ import (
 	"mezzo/orchestrator/core/state"
 )
 
-// noteResult records what the end of a task says about its agent; see package avoid. A gang does that itself, because its ranks fail
+// NoteResult records what the end of a task says about its agent; see package avoid. A gang does that itself, because its ranks fail
 // together. The tasks of a global workload, and the replicas with data, have no choice of agents.
-func noteResult(t *state.Task, cause onexit.Cause) {
+func NoteResult(t *state.Task, cause onexit.Cause) {
 	s, isJob := t.Service(), t.Spec().Job != nil
 	if s.IsRank || t.Slot.Agent != "" || !isJob && !t.Movable(t.Version) {
 		return
 	}
 	now, shared := s.Store.Now, s.Failed()
-	failed := cause == onexit.Failed || cause == onexit.LaunchFailed
+	failed := cause == onexit.Failed || cause == onexit.LaunchFailed || cause == onexit.Blocked
 	if t.Stopping {
 		failed = !isJob && t.WasStoppedAsFailed()
 	}

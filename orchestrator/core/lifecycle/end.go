@@ -20,6 +20,7 @@ func CauseOf(t *state.Task, status *v1.TaskStatus) onexit.Cause {
 		}
 		return no
 	}
+	blocked, isBlocked := blockedCause(t, status)
 	switch {
 	case last == v1.TaskState_TASK_FINISHED && !t.DrainAnnounced:
 		return onexit.Succeeded
@@ -27,8 +28,8 @@ func CauseOf(t *state.Task, status *v1.TaskStatus) onexit.Cause {
 		return gone(t)
 	case last == v1.TaskState_TASK_DROPPED:
 		return onexit.Dropped
-	case isExcused(t, status):
-		return onexit.AgentFailed
+	case isBlocked:
+		return blocked
 	case last == v1.TaskState_TASK_ERROR:
 		return onexit.Refused
 	case status.GetReason() == v1.TaskStatus_REASON_CONTAINER_LAUNCH_FAILED && t.Running.IsZero(): // An answer may skip TASK_RUNNING.
@@ -51,18 +52,6 @@ func CauseOf(t *state.Task, status *v1.TaskStatus) onexit.Cause {
 		return onexit.Killed
 	}
 	return onexit.Failed
-}
-
-// maxAgentFaults is how many launches of a slot in a row may fail for free. A task that makes each agent sick must end some time.
-const maxAgentFaults = 20
-
-// isExcused reports whether a task could not start because of its agent, so that its end costs the workload nothing.
-//
-// A one-off job keeps its task ID for the next launch. The master refuses that ID as invalid until the sick agent's update is
-// acknowledged, which a failover can delay. The same task has been valid before, so that refusal belongs to the agent's fault too.
-func isExcused(t *state.Task, status *v1.TaskStatus) bool {
-	idInUse := status.GetReason() == v1.TaskStatus_REASON_TASK_INVALID && t.Service().OneOff != nil && t.Slot.AgentFaults > 0
-	return (labels.ReasonOf(status) == reasons.AgentFault || idInUse) && t.Running.IsZero() && t.Slot.AgentFaults < maxAgentFaults
 }
 
 // DroppedAtReregistration reports whether an agent has come back without the task. It may have lost its record of one that has run.
@@ -125,7 +114,7 @@ func End(t *state.Task, last v1.TaskState, message string, cause onexit.Cause) {
 	}
 	t.ReportEnd()
 	noteFailure(t, cause)
-	noteResult(t, cause)
+	NoteResult(t, cause)
 	if worthShowing(t) {
 		t.Slot.Edit().Last = new(t.TaskRecord)
 	}
@@ -152,7 +141,7 @@ func noteFailure(t *state.Task, cause onexit.Cause) {
 	switch cause {
 	case onexit.Failed, onexit.OutOfMemory, onexit.Gone, onexit.Vanished:
 		f.Agent = t.Agent
-	case onexit.Refused, onexit.LaunchFailed:
+	case onexit.Refused, onexit.LaunchFailed, onexit.BlockedTooLong:
 	default:
 		return
 	}

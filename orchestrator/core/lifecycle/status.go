@@ -29,8 +29,7 @@ func Handle(store *state.Store, status *v1.TaskStatus) {
 		updatePull(store.Pulls[id], status)
 	case t == nil:
 		store.UpdateStray(status)
-	case labels.ReasonOf(status) == reasons.AgentFault && status.GetAgentId().GetValue() != t.Agent:
-	// A one-off job keeps its task ID when it is launched again, and the sick agent repeats its update until it is acknowledged.
+	case isAboutEarlierLaunch(t, status):
 	case live && announcesEnd(status):
 		t.EndAnnounced = true // Older updates may still arrive, and must not make it ready.
 		t.Update(func(r *state.TaskRecord) { r.Ready = time.Time{} })
@@ -45,11 +44,7 @@ func Handle(store *state.Store, status *v1.TaskStatus) {
 		} else if code, ok := labels.ExitCodeOf(status.GetLabels()); ok {
 			t.ExitCode = &code
 		}
-		excused := isExcused(t, status)
 		t.Service().Controller.TaskUpdated(t, status)
-		if excused && store.Tasks[id] != t && !t.Service().Removed {
-			t.Slot.Edit().AgentFaults++
-		}
 	}
 }
 
@@ -98,6 +93,7 @@ func Live(t *state.Task, status *v1.TaskStatus) {
 		if r.State == v1.TaskState_TASK_RUNNING && r.Running.IsZero() {
 			r.Running = t.Store().Now
 			t.Slot.NoteLaunchWorked()
+			endWait(t)
 			volume.TaskRuns(t)
 		}
 		if !fitForTraffic(t) {
@@ -255,8 +251,8 @@ func updatePull(u *state.Pull, status *v1.TaskStatus) {
 		// Agents of all releases report an exit code once they have the image.
 		if _, pulled := labels.ExitCodeOf(status.GetLabels()); pulled {
 			cause = onexit.Succeeded
-		} else if labels.ReasonOf(status) == reasons.AgentFault {
-			cause = onexit.AgentFailed
+		} else if blocked, isBlocked := blockedCause(u.Task, status); isBlocked {
+			cause = blocked
 		}
 	}
 	u.End(status.GetState(), status.GetMessage(), cause, state.DigestIn(status))

@@ -18,16 +18,18 @@ type Cause int
 
 // The values of Cause. A task has ended "early" if its program has certainly not started.
 const (
-	Succeeded    Cause = iota // it exited with 0
-	Worked                    // likewise, after CleanRun; only the controllers of services tell that apart
-	Failed                    // it exited with another code, or became unhealthy
-	OutOfMemory               // the kernel killed it
-	Killed                    // by a user or by the scheduler
-	Refused                   // the master or the shell refused the launch
-	LaunchFailed              // its agent could not start it, as without an image
-	AgentFailed               // its agent could not start it, and has failed its own test too
-	Dropped                   // its launch never reached an agent
-	Drained                   // its agent was drained, or has stopped it for a shutdown of the machine
+	Succeeded      Cause = iota // it exited with 0
+	Worked                      // likewise, after CleanRun; only the controllers of services tell that apart
+	Failed                      // it exited with another code, or became unhealthy
+	OutOfMemory                 // the kernel killed it
+	Killed                      // by a user or by the scheduler
+	Refused                     // the master or the shell refused the launch
+	LaunchFailed                // its agent could not start it because of its spec, as without an image
+	Blocked                     // its agent could not start it for any other reason, such as a short disk; see Wait
+	AgentFailed                 // like Blocked, but the agent has failed its own test too
+	BlockedTooLong              // like one of those two, but the Wait has reached its limit
+	Dropped                     // its launch never reached an agent
+	Drained                     // its agent was drained, or has stopped it for a shutdown of the machine
 	DrainedEarly
 	Evicted // the cluster took back its resources
 	EvictedEarly
@@ -91,23 +93,25 @@ const (
 
 // table has the action for each cause. Its columns are Always, OnFailure, Plain, Never, Job, OneOff and Gang.
 var table = [...][policies]Action{
-	Succeeded:    {Retry, Complete, Complete, Complete, Complete, Complete, Complete},
-	Worked:       {Requeue, Complete, Complete, Complete, Complete, Complete, Complete},
-	Failed:       {Retry, Retry, GiveUp, GiveUp, Retry, Retry, Retry},
-	OutOfMemory:  {retryLarger, retryLarger, retryIfLarger, GiveUp, requeueIfLarger, requeueIfLarger, Retry},
-	Killed:       {Retry, Retry, GiveUp, GiveUp, Retry, GiveUp, GiveUp},
-	Refused:      {Retry, Retry, Retry, Retry, Retry, GiveUp, GiveUp},
-	LaunchFailed: {Retry, Retry, Retry, Retry, Retry, Retry, Retry},
-	AgentFailed:  {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
-	Dropped:      {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
-	Drained:      {Replace, Replace, Replace, GiveUp, requeueIfRepeatable, requeueIfRepeatable, Requeue},
-	DrainedEarly: {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, requeueIfRepeatable, Requeue},
-	Evicted:      {Replace, Replace, Replace, GiveUp, requeueIfAgreed, requeueIfAgreed, Requeue},
-	EvictedEarly: {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, requeueIfAgreed, Requeue},
-	Gone:         {Replace, Replace, Replace, GiveUp, Retry, Retry, Retry},
-	GoneEarly:    {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Retry, Retry},
-	Vanished:     {Replace, Replace, Replace, GiveUp, Retry, Retry, Retry},
-	Unknown:      {Replace, Replace, Replace, GiveUp, GiveUp, GiveUp, GiveUp},
+	Succeeded:      {Retry, Complete, Complete, Complete, Complete, Complete, Complete},
+	Worked:         {Requeue, Complete, Complete, Complete, Complete, Complete, Complete},
+	Failed:         {Retry, Retry, GiveUp, GiveUp, Retry, Retry, Retry},
+	OutOfMemory:    {retryLarger, retryLarger, retryIfLarger, GiveUp, requeueIfLarger, requeueIfLarger, Retry},
+	Killed:         {Retry, Retry, GiveUp, GiveUp, Retry, GiveUp, GiveUp},
+	Refused:        {Retry, Retry, Retry, Retry, Retry, GiveUp, GiveUp},
+	LaunchFailed:   {Retry, Retry, Retry, Retry, Retry, Retry, Retry},
+	Blocked:        {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
+	AgentFailed:    {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
+	BlockedTooLong: {Retry, Retry, GiveUp, GiveUp, GiveUp, GiveUp, GiveUp},
+	Dropped:        {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Relaunch},
+	Drained:        {Replace, Replace, Replace, GiveUp, requeueIfRepeatable, requeueIfRepeatable, Requeue},
+	DrainedEarly:   {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, requeueIfRepeatable, Requeue},
+	Evicted:        {Replace, Replace, Replace, GiveUp, requeueIfAgreed, requeueIfAgreed, Requeue},
+	EvictedEarly:   {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, requeueIfAgreed, Requeue},
+	Gone:           {Replace, Replace, Replace, GiveUp, Retry, Retry, Retry},
+	GoneEarly:      {Relaunch, Relaunch, Relaunch, Relaunch, Relaunch, Retry, Retry},
+	Vanished:       {Replace, Replace, Replace, GiveUp, Retry, Retry, Retry},
+	Unknown:        {Replace, Replace, Replace, GiveUp, GiveUp, GiveUp, GiveUp},
 }
 
 // End describes the end of a task.
@@ -168,15 +172,18 @@ func retry(cause Cause, terms Terms) Action {
 	return GiveUp
 }
 
-// ownFault reports whether the program or its spec has caused the end.
+// ownFault reports whether the end counts against the program or its spec.
 func (c Cause) ownFault() bool {
-	return slices.Contains([]Cause{Succeeded, Failed, OutOfMemory, Refused, LaunchFailed}, c)
+	return slices.Contains([]Cause{Succeeded, Failed, OutOfMemory, Refused, LaunchFailed, BlockedTooLong}, c)
 }
 
 // NoContainer reports whether the task has certainly had no container, so that it can't have touched its volumes.
 func (c Cause) NoContainer() bool {
-	return slices.Contains([]Cause{Refused, LaunchFailed, AgentFailed, Dropped}, c)
+	return slices.Contains([]Cause{Refused, LaunchFailed, Blocked, AgentFailed, BlockedTooLong, Dropped}, c)
 }
+
+// IsBlocked reports whether the launch is part of a Wait that goes on.
+func (c Cause) IsBlocked() bool { return c == Blocked || c == AgentFailed }
 
 // Interrupted reports whether a drain or an eviction has ended the task.
 func (c Cause) Interrupted() bool {

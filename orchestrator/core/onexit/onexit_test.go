@@ -20,8 +20,9 @@ func TestDocs(t *testing.T) {
 	rows := [len(table)]string{
 		Succeeded: "exits with 0", Worked: "… after ten seconds or more",
 		Failed: "fails, or becomes unhealthy", OutOfMemory: "runs out of memory", Killed: "is killed by a user",
-		Refused: "is refused by the master", LaunchFailed: "can't be started, as without its image",
-		AgentFailed: "can't be started, because its agent is sick", Dropped: "never reaches its agent",
+		Refused: "is refused by the master", LaunchFailed: "can't be started by its own fault, as without its image",
+		Blocked: "can't be started for [another reason](#when-a-launch-is-blocked)", BlockedTooLong: "… for a day, or ten minutes if attached",
+		AgentFailed: "… such as a sick agent", Dropped: "never reaches its agent",
 		Drained: "is ended by a drain or a shutdown", Evicted: "is evicted", Gone: "is missing on its agent",
 		DrainedEarly: "… before its start", EvictedEarly: "… before its start", GoneEarly: "… before its start",
 		Vanished: "ends with a power loss, a removed machine or its lease", Unknown: "has an unknown end",

@@ -22,7 +22,7 @@ func HasFailed(s *state.Service) bool { return !s.FailedOn.Empty() || !s.Failed(
 // waitEnd returns until when a slot waits for an agent on which its job has not failed. It is zero for a first attempt.
 func waitEnd(sl *state.Slot) time.Time {
 	s := sl.Service
-	isRetry := sl.Failures > 0 || s.OneOff != nil && s.OneOff.Shown.Retried > 0
+	isRetry := sl.Failures > 0 || sl.Wait != nil || s.OneOff != nil && (s.OneOff.Shown.Retried > 0 || s.OneOff.ReusesID)
 	if !isRetry || sl.ID == 0 { // A slot without an ID only stands for a new task.
 		return time.Time{}
 	}

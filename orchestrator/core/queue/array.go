@@ -9,6 +9,7 @@ import (
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/avoid"
 	"mezzo/orchestrator/core/gang"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/sizing"
 )
 
@@ -30,6 +31,8 @@ type Array struct {
 	Unmet []api.Prerequisite `json:"unmet,omitempty"`
 	// FailedOn lists the agents on which its tasks have failed.
 	FailedOn avoid.Record `json:"failed_on,omitzero"`
+	// Wait describes the launches that were blocked since an element, or all ranks, last started. It may be nil.
+	Wait *onexit.Wait `json:"wait,omitempty"`
 	// RetryKeys is Entry.RetryKeys for the whole array.
 	RetryKeys []string `json:"retry_keys,omitempty"`
 	// Launched is how many elements have a task. The core counts them.

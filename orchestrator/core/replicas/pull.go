@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/core/lifecycle"
 	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/placement"
 	"mezzo/orchestrator/core/state"
@@ -48,6 +49,7 @@ func pullEnded(t *state.Task, cause onexit.Cause, digest string) {
 	sl.Service.MarkDirty()
 	if cause != onexit.Succeeded {
 		sl.Pull = nil
+		cause, t.Message = lifecycle.NoteWait(t, cause, t.Message)
 		t.ReportEnd()
 		sl.Edit().Last = new(t.TaskRecord)
 		applyRestartPolicy(t, onexit.End{Cause: cause})

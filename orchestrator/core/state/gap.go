@@ -19,15 +19,17 @@ type Gap struct {
 }
 
 var endings = map[onexit.Cause]string{
-	onexit.OutOfMemory:  "was killed for memory",
-	onexit.Killed:       "was killed",
-	onexit.Refused:      "was refused",
-	onexit.LaunchFailed: "could not start",
-	onexit.AgentFailed:  "could not start, because its agent is sick",
-	onexit.Drained:      "was stopped for a drain or a shutdown",
-	onexit.Evicted:      "was evicted",
-	onexit.Gone:         "has disappeared",
-	onexit.Vanished:     "was lost with its machine",
+	onexit.OutOfMemory:    "was killed for memory",
+	onexit.Killed:         "was killed",
+	onexit.Refused:        "was refused",
+	onexit.LaunchFailed:   "could not start",
+	onexit.Blocked:        "could not start",
+	onexit.BlockedTooLong: "could not start for a day",
+	onexit.AgentFailed:    "could not start, because its agent is sick",
+	onexit.Drained:        "was stopped for a drain or a shutdown",
+	onexit.Evicted:        "was evicted",
+	onexit.Gone:           "has disappeared",
+	onexit.Vanished:       "was lost with its machine",
 }
 
 // SetEnding sets TaskRecord.Ending to a phrase that describes why the task ended. Call it after SetEnd, because it

@@ -38,6 +38,8 @@ type OneOffRecord struct {
 	// nothing. Arrived is set once the agent has reported the task.
 	Launched bool `json:"launched,omitempty"`
 	Arrived  bool `json:"arrived,omitempty"`
+	// ReusesID is set once a launch of the present attempt was blocked. Its agent may still send updates under the task's ID.
+	ReusesID bool `json:"reuses_id,omitempty"`
 	// Killed is a sentence that tells users why the job must end, and KilledBy says who decided that. Both are
 	// empty unless the job was killed. Grace is the grace period of the latest kill.
 	Killed   string         `json:"killed,omitempty"`

@@ -45,8 +45,8 @@ type RunRecord struct {
 	// Exited is the latest time at which a task of the run ended, according to the task's agent if that reported a
 	// time.
 	Exited time.Time `json:"exited,omitzero"`
-	// Preempted is when a task of a preemptible job was last preempted, or a sick agent last held the run up. The run's timeout starts
-	// again then.
+	// Preempted is when a task of a preemptible job was last preempted, or a sick agent or a blocked launch last held the run up. The
+	// run's timeout starts again then.
 	Preempted time.Time `json:"preempted,omitzero"`
 	// Begun counts the completions that have been given a slot. A global job creates the slots for all agents at
 	// once.

@@ -43,8 +43,8 @@ type SlotRecord struct {
 	NotBefore time.Time   `json:"not_before,omitzero"` // the end of the back-off; no task starts earlier
 	Done      api.Outcome `json:"done,omitempty"`      // the outcome, once the restart policy starts no further task
 	Restarts  int         `json:"restarts,omitempty"`
-	// AgentFaults counts the launches that have ended with onexit.AgentFailed since a task of the slot last ran.
-	AgentFaults int `json:"agent_faults,omitempty"`
+	// Wait describes the launches that were blocked since a task of the slot last started. Use LaunchWait and SetLaunchWait.
+	Wait *onexit.Wait `json:"wait,omitempty"`
 	// Preempted counts the preemptions of a preemptible job's tasks in this slot. For a project's job, it returns to 0 when
 	// a task ends in another way. See borrow.go.
 	Preempted int `json:"preempted,omitempty"`
@@ -188,6 +188,7 @@ func (s *Service) SweepSlots() {
 func (sl *Slot) FollowTemplate(template string, done api.Outcome) {
 	sl.Template, sl.Done = template, done
 	sl.Failures, sl.NotBefore, sl.Probation, sl.SlowCrashes = 0, time.Time{}, 0, 0
+	sl.Wait = nil
 }
 
 // BackOff delays the slot's next task by onexit.Backoff(failures, first).
@@ -196,17 +197,17 @@ func (sl *Slot) BackOff(failures int, first time.Duration) {
 }
 
 // BackOffLaunch counts a launch that started nothing. The first such launch is retried at once, and further ones
-// after a growing delay.
+// after a growing delay. A blocked launch has the back-off of its LaunchWait instead.
 func (sl *Slot) BackOffLaunch() {
+	if sl.followWait() {
+		return
+	}
 	sl.Drops++
 	sl.BackOff(sl.Drops, 0)
 }
 
 // NoteLaunchWorked forgets the launches that started nothing, once a task runs. A gang counts its restarts in Drops, so it keeps them.
 func (sl *Slot) NoteLaunchWorked() {
-	if sl.AgentFaults > 0 {
-		sl.Edit().AgentFaults = 0
-	}
 	if sl.Service.OneOff == nil {
 		sl.Drops = 0
 	}
@@ -215,8 +216,9 @@ func (sl *Slot) NoteLaunchWorked() {
 // Retry lets a slot whose tasks have failed start a new task at once, even if its restart policy had given up. It
 // does not affect a slot that has completed successfully.
 func (sl *Slot) Retry() {
-	if sl.Done == api.GaveUp || sl.Done == "" && sl.Failures > 0 {
+	if sl.Done == api.GaveUp || sl.Done == "" && (sl.Failures > 0 || sl.Wait != nil) {
 		r := sl.Edit()
+		r.Wait = nil
 		r.Failures, r.Crashes, r.SlowCrashes, r.NotBefore, r.Done = 0, 0, 0, time.Time{}, ""
 	}
 }

@@ -138,7 +138,7 @@ func explainHalt(s *state.Service) (text string, halted bool) {
 type findings struct {
 	slots, complete                  int
 	unplaced, failing                []*state.Slot
-	pausing                          *state.Slot
+	pausing, blocked                 *state.Slot
 	pulling                          *state.Pull
 	unready, lost, unknown, tooLarge *state.Task
 	starved                          *state.Task
@@ -164,6 +164,8 @@ func examine(s *state.Service) (f findings) {
 			f.pulling = cmp.Or(f.pulling, sl.Pull)
 		case sl.Wants():
 			f.unplaced = append(f.unplaced, sl)
+		case sl.IsBlocked():
+			f.blocked = sl
 		case failing(sl, s.Store.Now):
 			f.failing = append(f.failing, sl)
 		case t == nil && pauses(sl):
@@ -191,6 +193,8 @@ func (f *findings) explainMissingTask(s *state.Service, placer *placement.Placer
 	case len(f.unplaced) > 0:
 		text := unplacedText(f.unplaced, placer.Explain(f.unplaced[0]))
 		return Message{Text: placement.WithHint(text, placer.BorrowingHint(f.unplaced[0]))}
+	case f.blocked != nil:
+		return blockedMessage(f.blocked)
 	case f.pulling != nil:
 		return Message{Text: pullText(f.pulling)}
 	}

@@ -46,6 +46,8 @@ func (rep *Reporter) explainOutage(s *state.Service) (cause, next string) {
 		return unplacedText(f.unplaced, rep.placer.Explain(f.unplaced[0])), ""
 	case silent != nil:
 		return "its machine " + silent.Host + " does not answer", "run `mezzo agents`"
+	case f.blocked != nil:
+		return blockedCause, ""
 	case lastEnded(s, anyFailure) != nil && (f.unready == nil || f.unready.Slot.Probation > 0):
 		last := lastEnded(s, anyFailure)
 		return endText(last), nextAfter(last, "run `mezzo logs --previous "+s.Title()+"`")

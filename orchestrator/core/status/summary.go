@@ -130,9 +130,13 @@ func summarizeActiveJob(j *state.Service) api.State {
 	return api.Starting
 }
 
-// idle reports whether the service has no task that is starting or running, and not because they keep failing.
+// idle reports whether the service has no task that is starting or running, and not because they keep failing. The launches of a
+// blocked slot don't count, or the state would change with each of them.
 func idle(s *state.Service) bool {
 	return !slices.ContainsFunc(s.Slots, func(sl *state.Slot) bool {
+		if t := sl.Staying(); sl.IsBlocked() {
+			return t != nil && !t.Running.IsZero()
+		}
 		return sl.Staying() != nil || sl.NotBefore.After(s.Store.Now) && !pauses(sl)
 	})
 }

@@ -161,7 +161,7 @@ func (c *Controller) TaskUpdated(t *state.Task, update *v1.TaskStatus) {
 		if labels.ReasonOf(update) == reasons.MachineShutdown {
 			outage.Interrupt(t.Slot, t.Agent)
 		}
-		cause, message := lifecycle.CauseOf(t, update), update.GetMessage()
+		cause, message := lifecycle.NoteWait(t, lifecycle.CauseOf(t, update), update.GetMessage())
 		lifecycle.Learn(t, update, cause)
 		if cause == onexit.Succeeded && shouldHaveServed(t) {
 			cause, message = onexit.Failed, strings.TrimPrefix(message+"; "+endedEarly, "; ")

@@ -62,7 +62,7 @@ func badReleases(alarm string) []badRelease {
 			name: "no-curl", cause: "(?s)can't run its health check: .*a check failed: .*no-curl",
 			override: web(serve, `healthcheck: {test: "no-curl -f http://localhost || exit 1"}`),
 		},
-		{name: "no-image", override: `web: {image: "127.0.0.1:1/site:2"}`, cause: "127.0.0.1:1/site"},
+		{name: "no-image", override: `web: {image: "127.0.0.1:1/site:2", x-mezzo: {update_deadline: 45s}}`, cause: "127.0.0.1:1/site"},
 		{name: "no-command", override: `web: {command: [no-such-server]}`, cause: `"no-such-server" is not in`},
 		{name: "migration", override: web(serve, "") + `, migrate: {command: [sh, -c, "exit 4"]}`, cause: "exited with status 4"},
 		{name: "one-of-two", override: web(serve, "") + `, worker: {command: [sh, -c, "exit 5"]}`, cause: "exited with status 5", serves: true},

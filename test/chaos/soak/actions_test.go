@@ -109,7 +109,7 @@ func (m *month) releaseWeb() {
 var badReleases = []string{
 	`command: [sh, -c, "exit 3"]`,
 	`command: [no-such-server]`,
-	`image: "127.0.0.1:1/web:2"`,
+	`image: "127.0.0.1:1/web:2", x-mezzo: {update_deadline: 45s}`,
 	`healthcheck: {test: "false", interval: 1s, retries: 2, start_period: 1s}`,
 	`command: [/app, bad, "8000"], healthcheck: {test: "true"}`,
 }

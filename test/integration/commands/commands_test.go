@@ -158,7 +158,7 @@ func testRun(t *testing.T, c *native.Cluster) {
 		{"no such command", []string{image, "--", "no-such-program"}, 127, "", `command "no-such-program" is not in the container`},
 		{"not executable", []string{image, "--", "/etc"}, 126, "", `command "/etc"`},
 		{"no such archive", []string{"--image=file:///nowhere.tar", "--", "true"}, 125, "", "/nowhere.tar"},
-		{"no such registry", []string{"--image=127.0.0.1:1/app", "--", "true"}, 125, "", "127.0.0.1:1"},
+		{"no such image", []string{"--image=" + web.Listener.Addr().String() + "/app", "--", "true"}, 125, "", "there is no such image"},
 		{"bad reference", []string{"--image=Upper Case", "--", "true"}, 125, "", "invalid reference"},
 		{"the image's own command", []string{"--image=file://" + imageWithDefaults}, 0, "uid=1000 dir=/srv color=blue args=from-cmd\n", ""},
 		{

@@ -81,9 +81,29 @@ func (m *machine) until(what string, done func() bool) {
 func (m *machine) await(want, verb string, args ...string) {
 	m.t.Helper()
 	m.until(fmt.Sprintf("mezzo %s %q prints %q", verb, args, want), func() bool {
-		out, _ := m.try(verb, args...)
-		return strings.Contains(out, want)
+		ctx, cancel := context.WithTimeout(m.t.Context(), testenv.Timeout)
+		defer cancel()
+		out := &interrupter{want: want, interrupt: cancel}
+		cmd := m.Command(ctx, verb, args...)
+		cmd.Stdout, cmd.Stderr = out, out
+		cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGINT) }, testenv.Timeout
+		_ = cmd.Run() // only the output matters
+		return strings.Contains(out.text, want)
 	})
+}
+
+// interrupter collects the output of a command, and interrupts the command if its job waits for the reason want.
+type interrupter struct {
+	want, text string
+	interrupt  func()
+}
+
+func (w *interrupter) Write(b []byte) (int, error) {
+	w.text += string(b)
+	if strings.Contains(w.text, w.want) && strings.Contains(w.text, "could not start") {
+		w.interrupt()
+	}
+	return len(b), nil
 }
 
 // start starts a task that runs a shell script.

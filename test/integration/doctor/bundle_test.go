@@ -23,7 +23,7 @@ func (l *lab) plantSecrets() (secrets []string) {
 		echo canary-stored | mezzo secret put db
 		echo canary-password-of-olga | mezzo user add olga --access=operator --secret-stdin
 		mezzo run --host-files --secret=db -e A=canary-variable -- sh -c 'echo canary-output; cat secrets/db; exit 1' canary-argument &
-		mezzo run --host-files --uri='http://ann:canary-uri@127.0.0.1:1/file?signature=canary-query' -- true &
+		mezzo run --host-files --expire=2s --uri='http://ann:canary-uri@127.0.0.1:1/file?signature=canary-query' -- true &
 		wait`, "mezzo ", mezzo+" "))
 	const tokenPrefix = "eyJhbGciOi"
 	secrets = []string{"canary", l.Secret, base64.StdEncoding.EncodeToString([]byte("test:" + l.Secret)), tokenPrefix}

@@ -92,7 +92,10 @@ func TestSharedPath(t *testing.T) {
 		s.member.Fails("mezzo up -f "+s.file("/shop", true), "mezzo acl allow shop use_host shared:/mnt/shop")
 		s.Mezzo("acl", "allow", "shop", "use_host", "shared:/mnt/shop", "shared:/mnt/shop/link")
 		run := "mezzo run --image " + s.Busybox() + " -v /mnt/%s:/data -- touch /data/x"
-		s.member.Fails(fmt.Sprintf(run, "shop"), "nothing is mounted at /mnt")
+		early := s.member.Spawn("exec " + fmt.Sprintf(run, "shop"))
+		s.Until("the job waits for its mount", func() bool { return strings.Contains(early.Output(), "nothing is mounted at /mnt") })
+		early.Signal(syscall.SIGINT)
+		early.Wait()
 		s.mount(s.Agents...)
 		s.member.Fails(fmt.Sprintf(run, "bank"), "use_host shared:/mnt/bank")
 		s.member.Fails(fmt.Sprintf(run, "shop/link"), "has a symlink")

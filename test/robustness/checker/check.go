@@ -124,11 +124,29 @@ func checkJobs(history []Event, report reportFunc) {
 	}
 }
 
-// checkSickMachines checks that no job fails because a runtime could not create its container. The users' jobs are all valid.
+// checkSickMachines checks that no job fails before its program has begun, because the users' jobs are all valid. For a job of which no
+// element may fail, it does not rely on mezzo's account, and counts the programs that have not finished.
 func checkSickMachines(history []Event, report reportFunc) {
+	owed := map[string]int{}                 // by job: its elements, if none may fail
+	finished := map[string]map[string]bool{} // by job: its elements
 	for i, e := range history {
-		if e.Kind == Ended && e.Text == "FAILED" && strings.Contains(e.Output, "OCI") {
-			report(i, "%s has failed because of its machine: %s", e.Name, e.Output)
+		switch e.Kind {
+		case Accepted:
+			if e.MustWork {
+				owed[e.Name] = e.Count
+			}
+		case Finished:
+			if finished[e.Name] == nil {
+				finished[e.Name] = map[string]bool{}
+			}
+			finished[e.Name][e.Replica] = true
+		case Unstarted:
+			report(i, "%d tasks of %s have failed, although their programs never began: %s", e.Count, e.Name, e.Output)
+		case Ended:
+			if lost := owed[e.Name] - len(finished[e.Name]); lost > 0 {
+				report(i, "%d of the %d programs of %s have not run on a full machine: %s", lost, owed[e.Name], e.Name, e.Output)
+			}
+		default:
 		}
 	}
 }

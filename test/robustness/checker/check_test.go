@@ -102,7 +102,9 @@ func TestCheck(t *testing.T) {
 		{"a folder is missing", "collected name=j count=1", "Results"},
 
 		{"its program fails", "accepted name=j count=1; ended name=j text=FAILED code=1 output=exited", ""},
-		{"its runtime fails", "accepted name=j count=1; ended name=j text=FAILED code=1 output=OCI_runtime_create_failed", "Sick machines"},
+		{"its launch fails", "accepted name=j count=1; ended name=j text=FAILED code=1; unstarted name=j count=1", "Sick machines"},
+		{"a full machine runs it", "accepted name=j count=1 must_work; finished name=j; ended name=j text=OK", ""},
+		{"a full machine loses one", "accepted name=j count=2 must_work; finished name=j; ended name=j text=FAILED code=1", "Sick machines"},
 
 		{"both replicas start", "needed name=web count=2; alive name=web task=a; alive name=web task=b; waited", ""},
 		{"one replica waits", "needed name=web count=2; alive name=web task=a; alive name=web task=a; alive name=job task=b; waited", "Capacity"},

@@ -77,10 +77,12 @@ const (
 
 // What happens to the job with a Name.
 const (
-	Accepted Kind = "accepted" // its submission has exited with 0; Count is the number of its elements
+	Accepted Kind = "accepted" // its submission has exited with 0; Count is the number of its elements; MustWork says that none may fail
 	Finished Kind = "finished" // the program of the element Replica has done all its work
 	Retrying Kind = "retrying" // the user is about to retry the job
 	Ended    Kind = "ended"    // mezzo reports the result in Text; Code is 0 for a success
+	// Unstarted says that mezzo reports Count elements as failed whose programs never began. Output has the details.
+	Unstarted Kind = "unstarted"
 )
 
 // What happens to the results of the array, the gang or the single job with a Name. Replica is an index or a rank, and 0 for a

@@ -18,7 +18,7 @@ export interface LabelsFileAccess {
 export type LabelsShimFault = "dead";
 
 /** reasons.Code */
-export type ReasonsCode = "tls_required" | "unknown_path" | "not_subscribed" | "agent_lost" | "command_not_found" | "command_not_executable" | "no_cluster_network" | "agent_fault" | "machine_shutdown" | "not_listening" | "listens_elsewhere" | "server_error" | "retrying" | "set_aside" | "volume_written" | "volume_differs" | "volume_in_use" | "results_gone" | "no_such_file" | "no_room" | "agent_silent" | "on_hold";
+export type ReasonsCode = "tls_required" | "unknown_path" | "not_subscribed" | "agent_lost" | "command_not_found" | "command_not_executable" | "no_cluster_network" | "agent_fault" | "launch_blocked" | "machine_shutdown" | "not_listening" | "listens_elsewhere" | "server_error" | "retrying" | "set_aside" | "volume_written" | "volume_differs" | "volume_in_use" | "results_gone" | "no_such_file" | "no_room" | "agent_silent" | "on_hold";
 
 /** services.Action */
 export type Action = "unchanged" | "create" | "update" | "resize" | "adjust" | "remove" | "stop" | "start";
@@ -48,6 +48,15 @@ export interface ArrayStatus {
   indexes?: IndexList;
   launched: number;
   succeeded: number;
+}
+
+/** services.BlockedJobs */
+export interface BlockedJobs {
+  count: number;
+  id: string;
+  since: string;
+  team: string;
+  why: string;
 }
 
 /** services.Catalogue */
@@ -588,6 +597,7 @@ export type State = "waiting" | "starting" | "running" | "updating" | "rolling_b
 
 /** services.Status */
 export interface Status {
+  blocked_jobs?: BlockedJobs[];
   last_event: string;
   projects: Project[] | null;
   unknown_teams?: string[];

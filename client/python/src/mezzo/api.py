@@ -576,7 +576,7 @@ class OpenidClient(TypedDict):
     scopes: NotRequired[list[str] | None]
 
 
-ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "agent_lost", "command_not_found", "command_not_executable", "no_cluster_network", "agent_fault", "machine_shutdown", "not_listening", "listens_elsewhere", "server_error", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "results_gone", "no_such_file", "no_room", "agent_silent", "on_hold"]'
+ReasonsCode: TypeAlias = 'Literal["tls_required", "unknown_path", "not_subscribed", "agent_lost", "command_not_found", "command_not_executable", "no_cluster_network", "agent_fault", "launch_blocked", "machine_shutdown", "not_listening", "listens_elsewhere", "server_error", "retrying", "set_aside", "volume_written", "volume_differs", "volume_in_use", "results_gone", "no_such_file", "no_room", "agent_silent", "on_hold"]'
 
 
 class Refusal(TypedDict):
@@ -858,6 +858,16 @@ class ServicesAwaited(TypedDict):
     action: ServicesAction
     service: str
     version: NotRequired[int]
+
+
+class ServicesBlockedJobs(TypedDict):
+    """BlockedJobs describes the one-off jobs of a team that agents have not been able to start for minutes, and that keep trying."""
+
+    count: int
+    id: str
+    since: str
+    team: str
+    why: str
 
 
 class ServicesCatalogue(TypedDict):
@@ -1687,6 +1697,7 @@ ServicesState: TypeAlias = 'Literal["waiting", "starting", "running", "updating"
 class ServicesStatus(TypedDict):
     """Status is the state of the selected projects."""
 
+    blocked_jobs: NotRequired[list[ServicesBlockedJobs]]
     last_event: str
     projects: NotRequired[list[ServicesProject] | None]
     unknown_teams: NotRequired[list[str]]
