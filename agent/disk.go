@@ -260,8 +260,9 @@ func (w *diskWatch) Admit(ctx context.Context, e core.Launch) (_ context.Context
 		}
 	}
 	grant, err := w.manager.Admit(ctx, disk.Request{Principal: e.Plan.Principal, Purpose: space.ForLaunch, Launch: disk.Launch{
-		ReservedBytes: e.DiskBytes, Volumes: volumes, Nested: e.Owner.Nested,
-		Dirs: append(containerizer.WritableDirs(workdir.ContainerizerDir(w.workDir), e.Container), e.Plan.Spec.Sandbox),
+		Container: e.Container, ReservedBytes: e.DiskBytes, Volumes: volumes, Nested: e.Owner.Nested,
+		CanWait: e.Plan.CanWait && len(e.Plan.ExistingVolumes) == 0, // Those bind it to this agent.
+		Dirs:    append(containerizer.WritableDirs(workdir.ContainerizerDir(w.workDir), e.Container), e.Plan.Spec.Sandbox),
 	}})
 	return grant.Context, grant.Release, err
 }

@@ -92,7 +92,7 @@ func (g *collector) isLasting() bool {
 // observe takes a result of isShort, and starts a collection if that is news. So a fast writer finds space before the next interval.
 func (g *collector) observe(short bool) {
 	switch {
-	case g.isLasting():
+	case g.isLasting(), g.disk.IsSpaceNeeded():
 		g.collect()
 	case short == g.short:
 	case short && !g.observed: // Until the next call, the manager finds out which tenant has filled the disk.
@@ -176,7 +176,7 @@ func (g *collector) describeDisk(r *sandbox.Rules) {
 	}
 	bytes, files := space.Minimum()
 	r.Want = func() tenantfs.Use { return g.disk.Wanted(space) }
-	r.Low = disk.Low(space)
+	r.Low, r.NeededBytes = disk.Low(space), g.disk.TakeNeeded()
 	r.Spared = tenantfs.Use{Bytes: int64(bytes / 4), Files: int64(files / 4)}
 	r.Held = g.disk.Status().Held()
 	if g.projects != nil { // a sandbox keeps its project ID, so garbage must leave a quarter of them to new tasks

@@ -107,7 +107,9 @@ type Plan struct {
 
 	// Principal is the principal of the container's framework; empty if there is none.
 	Principal string
-	Role      string // the role that it runs in; empty for a standalone container
+	// CanWait is set for the orchestrator's tasks, which wait and try other agents if a launch lacks something.
+	CanWait bool
+	Role    string // the role that it runs in; empty for a standalone container
 	// SiblingKey is the same for the containers of a framework that may read each other's sandboxes. It is empty for most.
 	SiblingKey string
 	// SecretsLost is true if the container needs secrets whose values were lost in an agent restart.
@@ -168,6 +170,7 @@ func buildPlan(t Task, limits isolator.Limits) (Plan, error) {
 	p.Principal = t.Framework.GetPrincipal()
 	p.Spec.Framework = t.Framework.GetId().GetValue()
 	p.Role = roleOf(t)
+	p.CanWait = labels.IsJob(t.Info.GetLabels()) || labels.Value(t.Info.GetLabels(), labels.Project) != ""
 	p.SecretsLost = t.Secrets == nil && len(secrets.All(t.Info)) > 0
 	p.Volumes = slices.Concat(t.Volumes, t.GroupVolumes)
 	p.groupMounts = groupMounts(t)

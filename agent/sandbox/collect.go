@@ -84,6 +84,8 @@ type Rules struct {
 	// unless their removal can reach Low, or IsLasting says that the shortage has not passed by itself.
 	Low       tenantfs.Use
 	IsLasting bool
+	// NeededBytes is the free space at which a waiting task's disk size fits, or 0. Sandboxes go for it only if that is enough.
+	NeededBytes int64
 	// Held has what each principal uses without a reservation, in running tasks and volumes. With project quotas, that includes its
 	// unused sandboxes. No other tenant loses a sandbox for it, unless that tenant has as much.
 	Held map[string]tenantfs.Use
@@ -151,6 +153,7 @@ func (g *Collector) Collect(ctx context.Context, r Rules) (Collected, error) {
 		c.freeShare(string(principalKey(principal)), want)
 	}
 	c.Short = !c.freeUntil(r.Want, c.nextOfAll)
+	c.freeForLaunch()
 	c.freeProjects()
 	c.Pending = g.all.len()
 	return c.Collected, errors.Join(c.problems...)
@@ -283,6 +286,19 @@ func (c *collection) freeShare(tenant string, want tenantfs.Use) {
 	if _, s := next(want); s != nil { // or each collection would empty the caches for a tenant that has large volumes
 		c.freeUntil(func() tenantfs.Use { return want }, next)
 	}
+}
+
+// freeForLaunch frees Rules.NeededBytes. Any tenant can ask for a size that never fits, which must not cost others their sandboxes.
+func (c *collection) freeForLaunch() {
+	if c.NeededBytes == 0 {
+		return
+	}
+	c.freeUntil(func() tenantfs.Use { return tenantfs.Use{Bytes: c.NeededBytes} }, func(missing tenantfs.Use) (string, *unused) {
+		if c.measureAll(c.all).Bytes < missing.Bytes {
+			return "", nil
+		}
+		return c.nextOfAll(missing)
+	})
 }
 
 // nextOfAll returns the sandbox to remove for a disk that lacks an amount of space, or nil.

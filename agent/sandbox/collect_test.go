@@ -332,6 +332,19 @@ func TestGarbageIsShared(t *testing.T) {
 	}
 }
 
+// TestSpaceForLaunch checks that sandboxes give way to the size of a task, but only if that size then fits.
+func TestSpaceForLaunch(t *testing.T) {
+	d := newTestDisk(t)
+	d.leave("a-failure", 256, 1)
+	d.leave("a-result", 256, 2)
+	d.collect(Rules{Free: d.freeOf(1000), NeededBytes: 2000 << 10})
+	d.want("a-failure", "a-result")
+	if c := d.collect(Rules{Free: d.freeOf(1000), NeededBytes: 700 << 10}); c.Short {
+		t.Error("the disk counts as short")
+	}
+	d.want("a-result")
+}
+
 // TestRunningTasksCostOnlyTheirTenant fills the disk with a running task. Only its own tenant loses sandboxes, until other files fill the
 // disk too.
 func TestRunningTasksCostOnlyTheirTenant(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/agent/qos/disk/space"
 	"mezzo/api/errs"
+	"mezzo/api/mesos/ids"
 	"mezzo/api/readable"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/pause"
@@ -17,14 +18,16 @@ import (
 
 // Launch is a container that is being created. The agent downloads its URIs and fills its volumes before it becomes a Target.
 type Launch struct {
+	Container     ids.ContainerID
 	ReservedBytes int64
+	CanWait       bool     // its framework launches it again if the agent refuses it
 	Dirs          []string // its sandbox, and the other directories that disappear with it
 	Volumes       []string // as in Target
 	Nested        bool     // it shares the size of its parent, and is frozen together with it
 }
 
-// admitLaunch refuses a container if its tenant is banned, or if it has no size and its tenant has used up its share. It watches what any
-// other launch writes.
+// admitLaunch refuses a container if its tenant is banned, if it has no size and its tenant has used up its share, or if its size does
+// not fit. It watches what any other launch writes.
 func (m *Manager) admitLaunch(ctx context.Context, r Request) (Grant, error) {
 	l, status := &r.Launch, m.Status()
 	if err := status.checkBan(r); err != nil {
@@ -35,6 +38,11 @@ func (m *Manager) admitLaunch(ctx context.Context, r Request) (Grant, error) {
 	}
 	if !m.cfg.Enforce {
 		return Grant{Context: ctx, Release: func() {}}, nil
+	}
+	if l.needsWholeSize() {
+		if err := m.admitSize(ctx, l); err != nil {
+			return Grant{}, err
+		}
 	}
 	for _, dir := range l.Volumes {
 		if m.device.Has(dir) && isEmptyVolume(dir) { // the agent fills only empty volumes

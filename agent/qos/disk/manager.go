@@ -140,6 +140,7 @@ type Manager struct {
 	idle     idleVolumes
 	work     admitted
 	quotas   quotas
+	sizes    sizes
 
 	// Only Run's goroutine uses the fields below.
 	entries     []*entry // the targets, oldest first
@@ -289,6 +290,7 @@ func (m *Manager) find(id ids.ContainerID) *entry {
 // updateEntries takes over the targets of the latest call of Set.
 func (m *Manager) updateEntries(ctx context.Context) {
 	m.quotas.endLaunches() // first, so that the targets are at least as new as the list of launches
+	m.sizes.endLaunches(m.quotas.launching.Load())
 	targets := *m.targets.Load()
 	current := make(map[ids.ContainerID]Target, len(targets))
 	for _, t := range targets {

@@ -280,6 +280,24 @@ func TestOneCallIsUndone(t *testing.T) {
 	m.await("fits", "exec", "db", "sh", "-c", "fallocate -l 240M /table && echo fits")
 }
 
+// TestSizeWaitsForSpace lets another program take space that the agent has offered. A job whose size no longer fits must wait. Later, the
+// sandbox of an ended task is in the way of a job, and must go.
+func TestSizeWaitsForSpace(t *testing.T) {
+	t.Parallel()
+	m := newMachine(t)
+	if out, err := exec.Command("fallocate", "-l", "250M", m.disk+"/foreign").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	job := []string{"--disk=250", "--image=" + m.Image, "--", "sh", "-c", "fallocate -l 200M $MESOS_SANDBOX/file"}
+	m.mezzo("run", append([]string{"-d", "--name=first"}, job...)...)
+	m.await("the agent can reserve only", "queue")
+	if err := os.Remove(m.disk + "/foreign"); err != nil {
+		t.Fatal(err)
+	}
+	m.mezzo("queue", "wait", "first")
+	m.mezzo("run", job...)
+}
+
 // TestOffersOnlyFreeSpace starts a new agent on a disk of 40 GiB, of which another program has 25. The system keeps 5 more.
 func TestOffersOnlyFreeSpace(t *testing.T) {
 	t.Parallel()
