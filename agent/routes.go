@@ -15,12 +15,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/agent/core"
-	"mezzo/agent/core/task"
 	"mezzo/agent/inbox"
 	"mezzo/agent/traffic"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/network/request"
-	"mezzo/api/mesos/v1/executor"
 	"mezzo/api/wire/link"
 	"mezzo/api/wire/routes"
 	"mezzo/internal/atomicfile"
@@ -73,6 +71,8 @@ type router struct {
 	path      string                           // the file of the saved view
 	addressOf func(ids.ContainerID) netip.Addr // returns a container's address in the cluster network, if it has one
 
+	hasSockets func(ids.ContainerID) bool // see newSocketCheck
+
 	view    *view.View                   // what the agent knows of the cluster network
 	tracker traffic.Tracker[core.Effect] // the agent's endpoints, and the signals that wait
 	waiters []waiter                     // launches that wait for a confirmation, oldest first
@@ -104,7 +104,7 @@ type waiter struct {
 func newRouter(l *loop, d Deps) *router {
 	r := &router{
 		Inbox: l.Inbox, log: l.log, core: l.core, step: l.step, master: l.master, network: d.Network, view: view.New(),
-		path: filepath.Join(l.cfg.WorkDir, "meta", "routes"),
+		path: filepath.Join(l.cfg.WorkDir, "meta", "routes"), hasSockets: newSocketCheck(d.Containers),
 		addressOf: func(id ids.ContainerID) netip.Addr {
 			if ns := d.Containers.Network(id); ns != nil && ns.Cluster != nil {
 				return ns.Cluster.Address
@@ -463,19 +463,4 @@ func (r *router) announce(ctx context.Context, ports []request.Port) error {
 		}
 	}
 	return nil
-}
-
-// holds reports whether an effect would stop a task that still gets traffic. If so, sync returns the effect later.
-func (r *router) holds(effect core.Effect) bool {
-	if r.tracker.Len() == 0 {
-		return false
-	}
-	switch e := effect.(type) {
-	case core.Act:
-		return (e.Do == task.SendTERM || e.Do == task.SendKILL) && r.tracker.Hold(time.Now(), traffic.Target{Container: e.Container}, e)
-	case core.ToExecutor:
-		target := traffic.Target{Container: e.Container, Task: e.Event.GetKill().GetTaskId().GetValue()}
-		return (e.Event.GetType() == executor.Event_KILL || e.Event.GetType() == executor.Event_SHUTDOWN) && r.tracker.Hold(time.Now(), target, e)
-	}
-	return false
 }

@@ -127,6 +127,7 @@ func (l *loop) received(ctx context.Context, m *link.FromMaster) error {
 			l.journal.progress.Tick(time.Now(), l.volumes.Disk().GetVolumesRevision() != 0)
 			l.diskReport.report()
 		}
+		l.routes.noticeKill(m.GetKillTask())
 		l.step(core.Message{Message: m})
 	})
 }

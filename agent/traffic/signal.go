@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/ids"
+	"mezzo/network/view"
 )
 
 // Target is what a signal ends: a container with all its tasks, or one task of a custom executor.
@@ -70,13 +71,44 @@ func (t *Tracker[T]) Release(now time.Time) (signals []T) {
 			continue
 		}
 		signals = append(signals, h.signal)
-		if _, ok := t.delays[h.target]; !ok && t.covers(h.target) {
-			if t.delays == nil {
-				t.delays = map[Target]time.Duration{}
-			}
-			t.delays[h.target] = now.Sub(h.since)
-		}
+		t.fixDelay(h.target, now.Sub(h.since))
 	}
 	t.held = waiting
 	return signals
+}
+
+// fixDelay sets the delay of all signals to a target, unless it has one.
+func (t *Tracker[T]) fixDelay(target Target, delay time.Duration) {
+	if _, ok := t.delays[target]; ok || !t.covers(target) {
+		return
+	}
+	if t.delays == nil {
+		t.delays = map[Target]time.Duration{}
+	}
+	t.delays[target] = delay
+}
+
+// SkipDrain lets the first signal to a target go without a further wait. If that signal is held, the next Release returns it, and
+// later signals are delayed only for as long as it has waited.
+func (t *Tracker[T]) SkipDrain(now time.Time, target Target) {
+	since := now
+	if i := slices.IndexFunc(t.held, func(h held[T]) bool { return h.target == target }); i >= 0 {
+		since = t.held[i].since
+	}
+	t.fixDelay(target, now.Sub(since))
+}
+
+// TargetOf returns the target of the signals that kill a task. It returns false if the task has no endpoint.
+func (t *Tracker[T]) TargetOf(task view.Owner) (Target, bool) {
+	own := t.entries[task]
+	if own == nil {
+		return Target{}, false
+	}
+	target := Target{Container: own.Container}
+	for _, e := range t.entries {
+		if e.Container == own.Container && e.Owner.Executor {
+			target.Task = task.ID
+		}
+	}
+	return target, true
 }

@@ -173,3 +173,34 @@ func TestFallback(t *testing.T) {
 		t.Errorf("the signal does not wait: %q", a.log)
 	}
 }
+
+func TestSkipDrain(t *testing.T) {
+	a := newAgent(true, "web")
+	target, _ := a.TargetOf(view.Owner{ID: "web"})
+	a.SkipDrain(a.now, target)
+	a.signal("TERM", "")
+	a.until(3 * time.Second)
+	a.signal("KILL", "")
+	a.expect(t, "[TERM at 0s KILL at 3s]")
+}
+
+func TestSkipDrainOfAHeldSignalKeepsTheGrace(t *testing.T) {
+	a := newAgent(true, "web")
+	a.signal("TERM", "")
+	a.until(200 * time.Millisecond)
+	a.SkipDrain(a.now, traffic.Target{Container: "c"})
+	a.until(3 * time.Second)
+	a.signal("KILL", "")
+	a.expect(t, "[TERM at 200ms KILL at 3.2s]")
+}
+
+func TestSkipDrainSparesTheOtherTasksOfAnExecutor(t *testing.T) {
+	a := newAgent(true, "web", "api")
+	a.endpoints = append(a.endpoints, traffic.Endpoint{Owner: view.Owner{ID: "x", Executor: true}, Container: "c"})
+	a.sync()
+	target, _ := a.TargetOf(view.Owner{ID: "web"})
+	a.SkipDrain(a.now, target)
+	a.signal("kill web", "web")
+	a.signal("shutdown", "")
+	a.expect(t, "[kill web at 0s shutdown at 6s]")
+}

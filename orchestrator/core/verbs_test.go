@@ -224,6 +224,9 @@ func (w *world) traceCalls(fx *effect.Effects) {
 			if i := slices.IndexFunc(w.tasks, func(p *process) bool { return p.Task == ref.Task }); i >= 0 {
 				name = w.tasks[i].name()
 			}
+			if call == "KILL" && w.core.SkipsDrain(ref.Task) {
+				name += ", without a drain"
+			}
 			w.logf("call   %s %s", call, name)
 		}
 	}

@@ -60,6 +60,8 @@ func (t *tenant) callMaster(ctx context.Context, calls *calls, e *effect.Effects
 		var policy *v1.KillPolicy
 		if grace := t.core.OneOffs().GraceOf(k.Task); grace != nil {
 			policy = &v1.KillPolicy{GracePeriod: &v1.DurationInfo{Nanoseconds: new(int64(*grace))}}
+		} else if t.core.SkipsDrain(k.Task) {
+			policy = &v1.KillPolicy{SkipDrain: new(true)}
 		}
 		calls.start(func() error { return client.Kill(ctx, ids.TaskID(k.Task).Proto(), agentID(k.Agent), policy) })
 	}

@@ -384,7 +384,10 @@ type KillPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Time between SIGTERM and SIGKILL. Unset means 3 s. A second kill can shorten the
 	// grace period of a kill in progress, but can't extend it.
-	GracePeriod   *DurationInfo `protobuf:"bytes,1,opt,name=grace_period,json=gracePeriod" json:"grace_period,omitempty"`
+	GracePeriod *DurationInfo `protobuf:"bytes,1,opt,name=grace_period,json=gracePeriod" json:"grace_period,omitempty"`
+	// A mezzo extension, which counts only in a kill: signal the task at once. Otherwise a task that
+	// gets traffic in the cluster network first leaves routing, and gets a second for its last requests.
+	SkipDrain     *bool `protobuf:"varint,1001,opt,name=skip_drain,json=skipDrain" json:"skip_drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -424,6 +427,13 @@ func (x *KillPolicy) GetGracePeriod() *DurationInfo {
 		return x.GracePeriod
 	}
 	return nil
+}
+
+func (x *KillPolicy) GetSkipDrain() bool {
+	if x != nil && x.SkipDrain != nil {
+		return *x.SkipDrain
+	}
+	return false
 }
 
 // CommandInfo is a program with its files and its environment. With shell it
@@ -1160,10 +1170,12 @@ const file_mesos_v1_command_proto_rawDesc = "" +
 	"\aUNKNOWN\x10\x00\x12\v\n" +
 	"\aCOMMAND\x10\x01\x12\b\n" +
 	"\x04HTTP\x10\x02\x12\a\n" +
-	"\x03TCP\x10\x03\"G\n" +
+	"\x03TCP\x10\x03\"g\n" +
 	"\n" +
 	"KillPolicy\x129\n" +
-	"\fgrace_period\x18\x01 \x01(\v2\x16.mesos.v1.DurationInfoR\vgracePeriod\"\xee\x02\n" +
+	"\fgrace_period\x18\x01 \x01(\v2\x16.mesos.v1.DurationInfoR\vgracePeriod\x12\x1e\n" +
+	"\n" +
+	"skip_drain\x18\xe9\a \x01(\bR\tskipDrain\"\xee\x02\n" +
 	"\vCommandInfo\x12-\n" +
 	"\x04uris\x18\x01 \x03(\v2\x19.mesos.v1.CommandInfo.URIR\x04uris\x127\n" +
 	"\venvironment\x18\x02 \x01(\v2\x15.mesos.v1.EnvironmentR\venvironment\x12\x14\n" +
