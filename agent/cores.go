@@ -57,5 +57,5 @@ func (p samplePair) idleCoreMilli() int64 {
 	if p.c.Limits.Cores == 0 {
 		return 0
 	}
-	return max(0, p.c.Limits.CPURequestMilli-usedMilli(p.before, p.after))
+	return max(0, p.c.Limits.CPURequestMilli-usedMilli(*p.before, *p.after))
 }

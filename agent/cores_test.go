@@ -38,8 +38,8 @@ func TestIdleCores(t *testing.T) {
 	start := time.Unix(1e9, 0)
 	p := samplePair{
 		c:      &runner.Container{},
-		before: isolator.Usage{At: start},
-		after:  isolator.Usage{At: start.Add(time.Second), CPU: time.Second / 2},
+		before: &isolator.Usage{At: start},
+		after:  &isolator.Usage{At: start.Add(time.Second), CPU: time.Second / 2},
 	}
 	for count, want := range []string{"0", "1500"} {
 		p.c.Limits = isolator.Limits{CPURequestMilli: 2000, Cores: count}

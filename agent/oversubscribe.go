@@ -35,7 +35,7 @@ func lending(c Config, pool Pool, m capacity.Machine, plan capacity.Plan) (l *co
 type samplePair struct {
 	id            ids.ContainerID
 	c             *runner.Container
-	before, after isolator.Usage
+	before, after *isolator.Usage
 }
 
 // usedMilli returns the average CPU usage between two samples, in milli-CPUs.

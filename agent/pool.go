@@ -141,18 +141,7 @@ func (g *poolGuard) add(before, s samples) {
 	if g == nil || s.pool == nil || s.nodeErr != nil {
 		return
 	}
-	// The policy treats a task group as one task.
-	members := make(map[ids.ContainerID][]ids.ContainerID, len(s.pool.reservations))
-	for id, c := range g.containers {
-		if c.Running && c.Group != "" {
-			members[c.Group] = append(members[c.Group], id)
-		} else if c.Running {
-			members[id] = append(members[id], id)
-		}
-	}
-	for _, id := range g.volumeOps.Workers() {
-		members[id] = []ids.ContainerID{id}
-	}
+	members := g.members()
 	var reclaims []eviction.Decision
 	for _, d := range g.policy.Add(g.describe(before, s, members)) {
 		if d.ReclaimBytes > 0 {
@@ -163,6 +152,27 @@ func (g *poolGuard) add(before, s samples) {
 		g.evict(members[id], s.pool.reservations[id].Revocable, d.Why)
 	}
 	g.reclaim(reclaims)
+}
+
+// wouldAct reports whether add would evict a task, or reclaim its page cache.
+func (g *poolGuard) wouldAct(before, s samples) bool {
+	return g != nil && s.pool != nil && s.nodeErr == nil && g.policy.WouldDecide(g.describe(before, s, g.members()))
+}
+
+// members returns the running containers of each reservation. The policy treats a task group as one task.
+func (g *poolGuard) members() map[ids.ContainerID][]ids.ContainerID {
+	members := make(map[ids.ContainerID][]ids.ContainerID, len(g.containers))
+	for id, c := range g.containers {
+		if c.Running && c.Group != "" {
+			members[c.Group] = append(members[c.Group], id)
+		} else if c.Running {
+			members[id] = append(members[id], id)
+		}
+	}
+	for _, id := range g.volumeOps.Workers() {
+		members[id] = []ids.ContainerID{id}
+	}
+	return members
 }
 
 // describe converts a round of samples for the policy. members has the running containers of each reservation.

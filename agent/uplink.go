@@ -98,6 +98,7 @@ func (l *loop) attached(ctx context.Context, w *link.Welcome, stream *outbox) er
 		l.diskReport.report() // The disk may have changed since the Hello.
 		l.routes.attached()
 		l.usage.reports = pace{every: millis(w.GetUsageIntervalMillis())}
+		l.usage.told.resend()
 		l.step(core.Attached{Welcome: w})
 	})
 }

@@ -43,6 +43,7 @@ type usageMeter struct {
 
 	busy    bool                                  // samples are being taken
 	reports pace                                  // decides when the next report to the master is due
+	told    containerReports                      // what the master knows about the containers
 	node    *isolator.Usage                       // newest sample of the machine; nil before the first
 	groups  map[ids.ContainerID]*isolator.Usage   // newest samples of task groups
 	others  map[ids.ContainerID]*meter.WorkingSet // of task groups, and of the workers of volumeOps
@@ -73,10 +74,19 @@ const sampleTimeout = 30 * time.Second
 // samples is the result of one round of sampling.
 type samples struct {
 	containers map[ids.ContainerID]isolator.Usage // includes task groups
+	reused     map[ids.ContainerID]meter.Reuse    // has the containers that got no whole sample
+	postponed  bool                               // some of them are meter.Postponed
 	node       node.Sample
 	nodeErr    error
 	pool       *poolSample               // nil without cgroups
 	ioCaps     map[ids.ContainerID]int64 // bytes per second, of the containers and task groups that the ioGuard slows
+}
+
+// sampled is a container, a task group or a worker in a round of sampling.
+type sampled struct {
+	id ids.ContainerID
+	// mayPostpone is false for a borrower, which must never grow unseen, and for the parts of a task group, whose samples must add up.
+	mayPostpone bool
 }
 
 // sample samples every running container and the machine, in a worker.
@@ -88,15 +98,18 @@ func (m *usageMeter) sample() {
 	if m.pool.tookCache() { // With the old sample of a sleeping owner, the policy would take the same amount again.
 		m.sleepers = meter.Sleepers{}
 	}
-	running, groups := m.volumeOps.Workers(), make(map[ids.ContainerID]bool)
+	running, groups := make([]sampled, 0, len(m.runner.Containers())), make(map[ids.ContainerID]bool)
+	for _, id := range m.volumeOps.Workers() {
+		running = append(running, sampled{id: id})
+	}
 	for id, c := range m.runner.Containers() {
 		if !c.Running {
 			continue
 		}
-		running = append(running, id)
+		running = append(running, sampled{id: id, mayPostpone: !c.Limits.Revocable && c.Group == ""})
 		if c.Group != "" && !groups[c.Group] { // also sample each task group as a whole, once
 			groups[c.Group] = true
-			running = append(running, c.Group)
+			running = append(running, sampled{id: c.Group})
 		}
 	}
 	m.Go(func() {
@@ -110,18 +123,26 @@ func (m *usageMeter) sample() {
 
 // read reads the kernel's counters. It leaves out containers that can't be sampled: they have
 // ended meanwhile, or are not isolated.
-func (m *usageMeter) read(running []ids.ContainerID) samples {
+func (m *usageMeter) read(running []sampled) samples {
 	ctx, cancel := context.WithTimeout(m.Context(), sampleTimeout)
 	defer cancel()
 	s := samples{containers: make(map[ids.ContainerID]isolator.Usage, len(running))}
+	s.reused = make(map[ids.ContainerID]meter.Reuse, len(running))
 	s.node, s.nodeErr = node.Read(os.DirFS("/proc"))
 	s.node.Used.At = cmp.Or(s.node.Used.At, time.Now()) // it is zero after an error
 	m.sleepers.Begin(s.node.Used)
-	for _, id := range running {
-		u, err := m.readContainer(ctx, id)
-		switch {
+	for _, one := range running {
+		id := one.id
+		cpuTime := func() (time.Duration, error) { return m.daemon.CPUTime(id) }
+		if u, how := m.sleepers.Reuse(id, one.mayPostpone, cpuTime); how != meter.Outdated {
+			s.containers[id], s.reused[id] = u, how
+			s.postponed = s.postponed || how == meter.Postponed
+			continue
+		}
+		switch u, err := m.daemon.Usage(ctx, id); {
 		case err == nil:
 			s.containers[id] = u
+			m.sleepers.Record(id, u)
 		case errors.Is(err, errs.NotFound), errors.Is(err, errs.Unsupported), ctx.Err() != nil: // not worth logging
 		default:
 			m.log.Debug("can't sample a container", "container_id", id, "err", err)
@@ -132,31 +153,20 @@ func (m *usageMeter) read(running []ids.ContainerID) samples {
 	return s
 }
 
-// readContainer returns a sample of one container. For one that sleeps, it reads only the CPU time.
-func (m *usageMeter) readContainer(ctx context.Context, id ids.ContainerID) (isolator.Usage, error) {
-	if u, ok := m.sleepers.Asleep(id); ok {
-		if used, err := m.daemon.CPUTime(id); err == nil && used == u.CPU {
-			u.At = time.Now()
-			return u, nil
-		}
-	}
-	u, err := m.daemon.Usage(ctx, id)
-	if err == nil {
-		m.sleepers.Record(id, u)
-	}
-	return u, err
-}
-
 // handleSamples stores new samples, reports them to the master if a report is due, and passes
 // them to the core.
 func (m *usageMeter) handleSamples(s samples) {
 	m.setWorkingSets(s)
+	if s.postponed && m.pool.wouldAct(m.before, s) { // No task may lose memory or its life because of an old sample.
+		m.sleepers = meter.Sleepers{}
+		m.sample()
+		return
+	}
 	m.pool.add(m.before, s)
 	now := time.Now()
-	due := m.reports.due(now, m.interval)
-	report := &link.Usage{All: true} // replaces all of this agent's earlier samples at the master
+	report := &link.Usage{}
 	nodeBefore := m.node
-	var pairs []samplePair // containers that have two samples, from which rates can be computed
+	pairs := make([]samplePair, 0, len(s.containers)) // containers that have two samples, from which rates can be computed
 	if s.nodeErr != nil {
 		m.log.Warn("can't measure the usage of the machine", "err", s.nodeErr)
 	} else {
@@ -173,18 +183,18 @@ func (m *usageMeter) handleSamples(s samples) {
 			c.LastSample = &u
 		case c.Running:
 			if c.LastSample != nil {
-				pairs = append(pairs, samplePair{id: id, c: c, before: *c.LastSample, after: u})
+				pairs = append(pairs, samplePair{id: id, c: c, before: c.LastSample, after: &u})
 			}
-			if due {
-				report.Containers = append(report.Containers, usageReport(id, c, u))
-			}
+			m.told.add(id, c, &u, s.reused[id])
 			c.LastSample = &u
 		}
 	}
+	m.told.endRound()
 	m.tally.Tick(now)
-	addContention(report, &m.stalls, pairs, nodeBefore, s.node)
-	addIOCaps(report, s.ioCaps, m.runner.Containers())
-	if due {
+	contended := findContention(&m.stalls, pairs, nodeBefore, s.node)
+	if m.reports.due(now, m.interval) {
+		addIOCaps(contended, s.ioCaps, m.runner.Containers())
+		report.Containers, report.All = m.told.next(m.disk(), contended)
 		m.send(report)
 	}
 	if idle, ok := idleSample(m.before, s, m.runner.Containers()); ok {
@@ -223,25 +233,12 @@ func (m *usageMeter) reportFinal(id ids.ContainerID, c *runner.Container, u isol
 	if c.LastSample != nil { // The kernel's working set may have cold page cache.
 		u.MemWorkingSetBytes = min(u.MemWorkingSetBytes, c.LastSample.MemWorkingSetBytes)
 	}
-	last := usageReport(id, c, u)
+	last := usageReport(id, c, c.LastSample, u, m.disk())
 	c.LastSample = &u
 	if c.Executor == "" { // the container is a task's, and only tasks get a history record
 		m.onFinalUsage(id, last)
 	}
 	m.send(&link.Usage{Containers: []*usage.ContainerUsage{last}})
-}
-
-// usageReport builds a container's usage report from a new sample. Rates are relative to c.LastSample,
-// so the caller must update that field only afterwards.
-func usageReport(id ids.ContainerID, c *runner.Container, u isolator.Usage) *usage.ContainerUsage {
-	r := meter.Container(c.LastSample, u, c.Limits)
-	r.FrameworkId = c.Framework.Proto()
-	r.TaskId = c.Task.Proto()
-	r.ContainerId = id.Proto()
-	if c.Executor != "" {
-		r.ExecutorId = c.Executor.Proto()
-	}
-	return r
 }
 
 // newest returns the newest samples of all containers and task groups.
@@ -259,12 +256,8 @@ func (m *usageMeter) newest() map[ids.ContainerID]*isolator.Usage {
 // further messages, which the master adds to the first.
 const maxReported = 10_000
 
-// send adds the containers' disk space to a report, and sends it.
+// send sends a report.
 func (m *usageMeter) send(u *link.Usage) {
-	measured := m.disk()
-	for _, c := range u.GetContainers() {
-		c.Disk = diskUsage(measured, ids.ContainerID(c.GetContainerId().GetValue()))
-	}
 	for _, part := range usageParts(u, maxReported) {
 		m.master.send(&link.FromAgent{Message: &link.FromAgent_Usage{Usage: part}})
 	}

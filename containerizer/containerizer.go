@@ -32,6 +32,7 @@ import (
 	"mezzo/images/bundles"
 	"mezzo/internal/lanes"
 	"mezzo/isolator"
+	"mezzo/isolator/cgroups1"
 )
 
 // Config configures a Containerizer.
@@ -159,6 +160,7 @@ type Containerizer struct {
 	inputs    *input.Store       // the overlays for Spec.Directory
 	caches    *cache.Store       // for Spec.CacheKey
 	seeding   *lanes.Lanes       // lets one launch at a time fill a volume, by its path
+	clocks    cgroups1.Clocks    // the containers' CPU times, if no isolator measures them
 	log       *slog.Logger
 	progress  func(ids.ContainerID, images.Progress) // never nil
 	writable  func(sandbox, dir string) error        // Deps.NewWritable; never nil

@@ -40,7 +40,7 @@ func (c *Containerizer) Usage(ctx context.Context, id ids.ContainerID) (isolator
 func (c *Containerizer) CPUTime(id ids.ContainerID) (time.Duration, error) {
 	used, err := c.isolators.CPUTime(id)
 	if errors.Is(err, errs.Unsupported) {
-		return cgroups1.CPUTime(cgroups1.MountPoint, filepath.Join("/", c.cfg.Namespace, string(id)))
+		return c.clocks.CPUTime(cgroups1.MountPoint, "/"+c.cfg.Namespace+"/"+string(id))
 	}
 	return used, err
 }

@@ -50,13 +50,6 @@ func Usage(mountPoint, path string) (isolator.Usage, error) {
 	return u, nil
 }
 
-// CPUTime reads only Usage.CPU. Its errors are those of Usage.
-func CPUTime(mountPoint, path string) (time.Duration, error) {
-	r := reader{mountPoint: mountPoint, path: path, buf: make([]byte, 32)}
-	used := r.required("cpuacct", "cpuacct.usage")
-	return time.Duration(used), r.err
-}
-
 // reader reads the files of one cgroup.
 type reader struct {
 	mountPoint, path string

@@ -40,9 +40,6 @@ func TestUsage(t *testing.T) {
 	if d := cmp.Diff(want, got); err != nil || d != "" {
 		t.Errorf("%v (-want +got):\n%s", err, d)
 	}
-	if used, err := CPUTime(root, "/c"); used != want.CPU || err != nil {
-		t.Errorf("CPUTime: got %v, %v, want %v", used, err, want.CPU)
-	}
 	if _, err := Usage(root, "/gone"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing cgroup: got %v, want %v", err, fs.ErrNotExist)
 	}

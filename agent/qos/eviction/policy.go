@@ -114,6 +114,12 @@ func (p *Policy) Add(s Sample) []Decision {
 	return decisions
 }
 
+// WouldDecide reports whether Add would return a decision. It does not change p.
+func (p *Policy) WouldDecide(s Sample) bool {
+	trial := *p // Add replaces the map evicted before it writes to it.
+	return len(trial.Add(s)) > 0
+}
+
 // withoutEvicted returns s as it will be when the evicted tasks have exited. A task that does not exit in time can't be
 // evicted again, and its memory counts as used.
 func (p *Policy) withoutEvicted(s Sample) Sample {

@@ -1,9 +1,11 @@
 package meter
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
+	"mezzo/api/mesos/ids"
 	"mezzo/isolator"
 )
 
@@ -33,7 +35,7 @@ func TestSleepers(t *testing.T) {
 			container.At = machine.At
 			row.change(&container, &machine, elapsed)
 			s.Begin(machine)
-			if last, ok := s.Asleep("c"); !ok || last.CPU != container.CPU {
+			if _, how := s.Reuse("c", true, func() (time.Duration, error) { return container.CPU, nil }); how == Outdated {
 				s.Record("c", container)
 				got++
 			}
@@ -44,5 +46,36 @@ func TestSleepers(t *testing.T) {
 		if s.Begin(isolator.Usage{At: machine.At.Add(time.Hour)}); len(s.last) > 0 {
 			t.Errorf("%s: the container is remembered an hour after its end", row.name)
 		}
+	}
+}
+
+// TestLightContainersTakeTurns runs 1,000 containers that each use a millisecond of CPU time in each second.
+func TestLightContainersTakeTurns(t *testing.T) {
+	const containers, seconds, burstAt, burster, borrower = 1000, 120, 50, 1, 2
+	var s Sleepers
+	cpu, taken, whole := make([]time.Duration, containers), make([]int, containers), 0
+	for second := range seconds {
+		now := time.Unix(int64(second), 0)
+		s.Begin(isolator.Usage{At: now})
+		if second == burstAt {
+			cpu[burster] += 20 * time.Millisecond
+		}
+		for i := range cpu {
+			cpu[i] += time.Millisecond
+			id := ids.ContainerID(strconv.Itoa(i))
+			u, how := s.Reuse(id, i != borrower, func() (time.Duration, error) { return cpu[i], nil })
+			switch {
+			case how == Outdated:
+				s.Record(id, isolator.Usage{At: now, CPU: cpu[i]})
+				taken[i], whole = second, whole+1
+			case how != Postponed || u.At.Unix() != int64(taken[i]) || now.Sub(u.At) >= maxRepeat:
+				t.Fatalf("second %d: got %v with the time %d, want the young sample of second %d", second, how, u.At.Unix(), taken[i])
+			case i == borrower || i == burster && second == burstAt:
+				t.Fatalf("second %d: the sample of container %d is postponed", second, i)
+			}
+		}
+	}
+	if most := 2*containers + seconds*(lightsPerSecond+2); whole > most {
+		t.Errorf("took %d whole samples, want at most %d", whole, most)
 	}
 }
