@@ -22,7 +22,6 @@ import (
 	"mezzo/cli/internal/resolve"
 	"mezzo/cli/origin"
 	"mezzo/client"
-	"mezzo/internal/pause"
 )
 
 const pullLong = `Ask the registries which images the tags of a Compose file stand for now. No task is replaced:
@@ -224,7 +223,9 @@ func (p puller) await(ctx context.Context, id, service string) (digest string, e
 		}
 	}()
 	shown, active := "", time.Now()
-	for wait := 50 * time.Millisecond; ; wait = min(wait*5/4, time.Second) {
+	waiter := p.op.NewWaiter("")
+	defer waiter.Close()
+	for {
 		job, err := p.op.Services().OneOff(ctx, "", id)
 		switch {
 		case err != nil && (!client.IsTransient(err) || time.Since(active) > pullPatience):
@@ -242,7 +243,7 @@ func (p puller) await(ctx context.Context, id, service string) (digest string, e
 			return "", fmt.Errorf("no agent that fits its constraints has answered and had free capacity in %v; `mezzo agents` shows them",
 				pullPatience)
 		}
-		if err := pause.For(ctx, wait); err != nil {
+		if err := waiter.Wait(ctx); err != nil {
 			return "", err
 		}
 	}

@@ -21,7 +21,6 @@ import (
 	"mezzo/cli/logs"
 	"mezzo/cli/volume"
 	"mezzo/client"
-	"mezzo/internal/pause"
 )
 
 // waitFlags are the flags of the commands that change services, and then wait for the result.
@@ -86,6 +85,7 @@ type rollout struct {
 	began   time.Time         // when the waiting began
 	changed time.Time         // when the last line was added to seen
 	wait    services.Wait     // the next request for the verdict
+	recheck time.Duration     // Verdict.RecheckSeconds of the last verdict
 }
 
 func newRollout(d cmdutil.Deps, op *cmdutil.Operator, plan *services.Plan) *rollout {
@@ -118,13 +118,16 @@ func (r *rollout) ask(ctx context.Context) (*services.Verdict, error) {
 	v, err := r.op.Services().Verdict(ctx, &r.wait)
 	if err == nil {
 		r.project, r.wait.Moving = v.Project, v.Moving
+		r.recheck = time.Duration(v.RecheckSeconds * float64(time.Second))
 	}
 	return v, err
 }
 
 // await prints the leader's verdict until that is final. It fails unless the plan has succeeded.
 func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
-	for wait, answered := 50*time.Millisecond, r.began; ; wait = min(wait*5/4, time.Second) {
+	waiter := r.op.NewWaiter(r.plan.Team)
+	defer waiter.Close()
+	for answered := r.began; ; {
 		if err := r.awaitData(ctx, timeout); err != nil {
 			return err
 		}
@@ -143,10 +146,19 @@ func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
 		if timeout > 0 && time.Since(r.began) > timeout {
 			return fmt.Errorf("not done after %v; the cluster goes on. `mezzo services %s` shows the state", timeout, r.plan.Project)
 		}
-		if err := pause.For(ctx, wait); err != nil {
+		if err := r.awaitChange(ctx, waiter, timeout); err != nil {
 			return err
 		}
 	}
+}
+
+// awaitChange returns when the verdict may have changed, or when the rollout has lasted for timeout, unless that is 0.
+func (r *rollout) awaitChange(ctx context.Context, waiter *cmdutil.Waiter, timeout time.Duration) error {
+	limit := cmp.Or(r.recheck, cmdutil.SlowEnd)
+	if timeout > 0 {
+		limit = min(limit, timeout-time.Since(r.began))
+	}
+	return waiter.WaitAtMost(ctx, limit)
 }
 
 // awaitData follows the moves and the restores with which the plan keeps data, if there are any now. They may begin later than

@@ -14,7 +14,6 @@ import (
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
 	"mezzo/client"
-	"mezzo/internal/pause"
 )
 
 // PrepareService returns one service of a file for `mezzo run`, with its image and its files uploaded. added has what the flags add to
@@ -103,7 +102,9 @@ func AwaitDependencies(
 	progress func(format string, args ...any),
 ) error {
 	r, shown, changed := newRollout(d, op, plan), "", time.Now()
-	for wait := 50 * time.Millisecond; ; wait = min(wait*5/4, time.Second) {
+	waiter := op.NewWaiter(plan.Team)
+	defer waiter.Close()
+	for {
 		v, err := r.ask(ctx)
 		if err != nil && !client.IsTransient(err) {
 			return err
@@ -123,7 +124,7 @@ func AwaitDependencies(
 		} else if time.Since(changed) > spec.DefaultDeadline.D() {
 			return fmt.Errorf("gave up after %v of %s", spec.DefaultDeadline, line)
 		}
-		if err := pause.For(ctx, wait); err != nil {
+		if err := r.awaitChange(ctx, waiter, 0 /* timeout */); err != nil {
 			return err
 		}
 	}

@@ -21,7 +21,6 @@ import (
 	"mezzo/cli/internal/resolve"
 	"mezzo/client"
 	"mezzo/internal/liveness"
-	"mezzo/internal/pause"
 )
 
 // KillCommand returns `mezzo kill`. It uses KILL_TASK, a mezzo extension of the operator API, so it
@@ -186,7 +185,9 @@ func endArray(ctx context.Context, op *cmdutil.Operator, row *views.Task, policy
 		return row, err
 	}
 	notice := cmdutil.RemindAfter(cmdutil.SlowEnd, op.Progress)
-	for wait := cmdutil.FollowInterval; ; wait = min(2*wait, cmdutil.MaxPollInterval) {
+	waiter := op.NewWaiter(row.Team)
+	defer waiter.Close()
+	for {
 		var array *services.OneOff
 		if err := op.Outlast(ctx, func() (err error) {
 			array, err = op.Services().OneOff(ctx, row.Team, row.ID)
@@ -199,7 +200,7 @@ func endArray(ctx context.Context, op *cmdutil.Operator, row *views.Task, policy
 			return row, nil
 		}
 		notice.Remind("waiting for %s of %s to end", output.Counted(array.Array.Launched, "task"), output.OneLine(row.ID))
-		if err := pause.For(ctx, wait); err != nil {
+		if err := waiter.Wait(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -208,7 +209,7 @@ func endArray(ctx context.Context, op *cmdutil.Operator, row *views.Task, policy
 // killAndWait kills a task, and returns it once it has ended. It repeats the kill, because a master
 // forgets it in a failover, and refuses it while the task's agent is away.
 func killAndWait(ctx context.Context, op *cmdutil.Operator, t *resolve.KnownTask, policy *v1.KillPolicy) (*resolve.KnownTask, error) {
-	// If the master does not know the task, the next poll shows what has become of it.
+	// If the master does not know the task, the next read shows what has become of it.
 	last := killTask(ctx, op, &t.Task, policy)
 	if last != nil && !cmdutil.IsNotFound(last) && !client.IsTransient(last) {
 		return nil, last

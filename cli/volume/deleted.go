@@ -16,7 +16,6 @@ import (
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
-	"mezzo/internal/pause"
 )
 
 // allCopies returns the copies of a list that no service gets, each with its team.
@@ -108,6 +107,8 @@ func purge(ctx context.Context, op *cmdutil.Operator, copies []services.OldCopy,
 		return nil
 	}
 	notice := cmdutil.RemindAfter(cmdutil.SlowEnd, op.Progress)
+	waiter := op.NewWaiter(copies[0].Team)
+	defer waiter.Close()
 	for {
 		var list *services.Volumes
 		if err := op.Outlast(ctx, func() (err error) {
@@ -124,7 +125,7 @@ func purge(ctx context.Context, op *cmdutil.Operator, copies []services.OldCopy,
 		}
 		notice.Remind("waiting until %s has deleted %s; it does that also if you interrupt this command",
 			output.OneLine(left[0].Host), output.OneLine(left[0].Name))
-		if err := pause.For(ctx, cmdutil.FollowInterval); err != nil {
+		if err := waiter.Wait(ctx); err != nil {
 			return err
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
-	"mezzo/internal/pause"
 )
 
 // scanAll finds the snapshots of all volumes of the team, and returns the catalogue when the agents have listed them.
@@ -20,13 +19,15 @@ func scanAll(ctx context.Context, op *cmdutil.Operator, host string) (*services.
 		return nil, err
 	}
 	catalogue, reminder := first, cmdutil.RemindAfter(cmdutil.SlowEnd, op.Progress)
+	waiter := op.NewWaiter("")
+	defer waiter.Close()
 	for {
 		at := slices.IndexFunc(catalogue.Volumes, func(v services.VolumeSnapshots) bool { return v.Scanning })
 		if at < 0 {
 			break
 		}
 		reminder.Remind("looking for the snapshots of %s", output.OneLine(catalogue.Volumes[at].Name))
-		if err := pause.For(ctx, cmdutil.FollowInterval); err != nil {
+		if err := waiter.Wait(ctx); err != nil {
 			return nil, err
 		}
 		if catalogue, err = op.Services().Snapshots(ctx, "", ""); err != nil {

@@ -18,7 +18,6 @@ import (
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
-	"mezzo/internal/pause"
 )
 
 const missingVolume = "VOLUME: `mezzo volumes snapshots` lists them"
@@ -89,11 +88,13 @@ Retention never deletes such a snapshot: remove it with mezzo volumes snapshots 
 func requestSnapshots(
 	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, command services.SnapshotCommand,
 ) (*services.VolumeSnapshots, services.SnapshotRequest, error) {
-	const firstPoll, lastPoll, quiet = 50 * time.Millisecond, time.Second, 5 * time.Second
+	const quiet = 5 * time.Second
 	command.ID = rand.Text()
 	name, shown, shownAt := command.Volumes[0], "", d.Now()
 	catalogue, err := op.Services().DoSnapshots(ctx, command)
-	for wait := firstPoll; err == nil; wait = min(2*wait, lastPoll) {
+	waiter := op.NewWaiter("")
+	defer waiter.Close()
+	for err == nil {
 		isOurs := func(r services.SnapshotRequest) bool { return r.ID == command.ID }
 		v := &services.VolumeSnapshots{}
 		for i, listed := range catalogue.Volumes { // The catalogue has a volume under its own name, and not under an alias.
@@ -115,7 +116,7 @@ func requestSnapshots(
 			op.Progress("%s: %s", name, text)
 			shown, shownAt = text, d.Now()
 		}
-		if err = pause.For(ctx, wait); err != nil {
+		if err = waiter.Wait(ctx); err != nil {
 			op.Progress("the work goes on; `mezzo volumes snapshots %s` shows its result", name)
 		} else {
 			catalogue, err = op.Services().Snapshots(ctx, "", name)

@@ -13,7 +13,6 @@ import (
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
-	"mezzo/internal/pause"
 )
 
 // transferRun is one run of a command that starts transfers.
@@ -194,6 +193,11 @@ func transferDetails(t services.Transfer) string {
 // follow updates the transfers until all have ended, and prints their progress.
 func (r transferRun) follow(ctx context.Context, all []services.Transfer) error {
 	phases, reminders := map[string]services.TransferPhase{}, map[string]*cmdutil.Reminder{}
+	waiter := cmdutil.NewPoller()
+	if len(all) > 0 && !slices.ContainsFunc(all, func(t services.Transfer) bool { return t.Team != all[0].Team }) {
+		waiter = r.op.NewWaiter(all[0].Team)
+	}
+	defer waiter.Close()
 	for {
 		teams := map[string]bool{}
 		for _, t := range all {
@@ -211,7 +215,7 @@ func (r transferRun) follow(ctx context.Context, all []services.Transfer) error 
 		if len(teams) == 0 {
 			return nil
 		}
-		if err := pause.For(ctx, cmdutil.FollowInterval); err != nil {
+		if err := waiter.Wait(ctx); err != nil {
 			return err
 		}
 		for team := range teams {

@@ -90,6 +90,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodPost, (*handler).serveSnapshotCommand}, true
 	case api.EventsPath:
 		return endpoint{http.MethodGet, (*handler).serveEvents}, true
+	case api.WatchPath:
+		return endpoint{http.MethodGet, (*handler).serveTeamWatch}, true
 	case sites.Path:
 		return endpoint{http.MethodGet, (*handler).serveSites}, true
 	case sites.ReleasePath:

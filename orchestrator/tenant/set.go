@@ -109,7 +109,8 @@ type Set struct {
 	tenants map[string]*tenant // by team
 	running supervise.Group    // all goroutines of the term
 
-	discarding sync.Mutex // held while a project of a suspended team is removed
+	discarding sync.Mutex  // held while a project of a suspended team is removed
+	watches    teamWatches // the clients that wait for a change
 }
 
 // ErrNotLeading is the error for a request outside a term. Its class is errs.Unavailable, so clients try again.

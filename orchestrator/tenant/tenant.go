@@ -397,6 +397,7 @@ func (t *tenant) flush(ctx context.Context) error {
 		t.set.deps.Events.Publish(t.team, append(machines, events...))
 		t.mayWait.Store(t.core.MayWait())
 		t.notifyWatchers(effects.OneOffs)
+		t.set.watches.notify(t.team)
 		t.operations.Perform(&effects)
 		t.perform(ctx, &effects)
 	}

@@ -74,6 +74,8 @@ var operations = map[string][]operation{
 			"lines services.OneOffUpdate", 0},
 		{"get_events", "GET /services/events", "Follow the events of services, or list the latest ones", "Scope after last event.kind", "",
 			"services.Events | lines services.Event", 0},
+		{"watch_team", "GET /services/watch", "Learn when the services, jobs or volumes of a team may have changed", "team", "",
+			"lines services.TeamUpdate", 0},
 		{"list_sites", "GET /sites", "List the host names of sites, with their certificates and requests", "team", "", "sites.List", 0},
 		{"release_site", "POST /sites/release", "Free a reserved host name for other teams", "", "sites.Release", "sites.Release", 0},
 		{"upload_site_certificate", "POST /sites/certificate", "Store or remove a team's own certificate for a host name", "",

@@ -26,6 +26,7 @@ const (
 	DrainPath         = "/services/drain"          // GET ?agent=ID for each agent, optionally with grace=30s: DrainPlan; changes nothing
 	DrainProgressPath = "/services/drain/progress" // GET ?agent=ID, once for each agent: DrainProgress
 	EventsPath        = "/services/events"         // GET ?Scope&after=ID: one Event on each line, without end; ?Scope&last=N: Events
+	WatchPath         = "/services/watch"          // GET ?team: one TeamUpdate on each line, without end
 	TraefikPath       = "/services/traefik"        // GET ?Scope: the configuration for Traefik's HTTP provider
 	PrometheusPath    = "/services/prometheus"     // GET ?Scope: the targets for Prometheus's http_sd
 	MetricsPath       = "/services/metrics"        // GET ?Scope: the state of each service, as metrics for Prometheus

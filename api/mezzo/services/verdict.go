@@ -50,6 +50,8 @@ type Verdict struct {
 	Failure *ReleaseFailure `json:"failure,omitempty"`
 	// Moving has the IDs of the tasks that a rebalance has tried to move during the wait. Copy it to the next Wait.
 	Moving []string `json:"moving,omitempty"`
+	// RecheckSeconds is the time after which the verdict may change although the team does not; see WatchPath.
+	RecheckSeconds float64 `json:"recheck_seconds,omitempty"`
 }
 
 // ChangeVerdict is the part of a Verdict for one service or job.

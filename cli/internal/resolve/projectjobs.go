@@ -9,7 +9,6 @@ import (
 
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
-	"mezzo/internal/pause"
 )
 
 // ProjectJobs returns the project or the project's job that ref names, or all projects if ref is empty. The projects list only the
@@ -57,7 +56,9 @@ func AllJobNames(ctx context.Context, op *cmdutil.Operator, typed string) ([]cob
 func AwaitRun(ctx context.Context, op *cmdutil.Operator, job services.Scope, found func(*services.Run) (wait bool)) (services.Run, error) {
 	var number uint64
 	name, waits := job.Project+"/"+job.Service, true
-	for interval := cmdutil.FollowInterval; ; interval = min(2*interval, cmdutil.MaxPollInterval) {
+	waiter := op.NewWaiter(job.Team)
+	defer waiter.Close()
+	for {
 		runs, err := op.Services().Runs(ctx, job)
 		if err != nil {
 			return services.Run{}, err
@@ -76,7 +77,7 @@ func AwaitRun(ctx context.Context, op *cmdutil.Operator, job services.Scope, fou
 		if !waits || runs.Runs[i].Outcome != services.InProgress {
 			return runs.Runs[i], nil
 		}
-		if err := pause.For(ctx, interval); err != nil {
+		if err := waiter.Wait(ctx); err != nil {
 			return services.Run{}, err
 		}
 	}

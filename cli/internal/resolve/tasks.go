@@ -211,10 +211,8 @@ func ActiveTasks(ctx context.Context, op *cmdutil.Operator, kind, id string, lim
 // AwaitStart waits until a waiting task has reached its agent or has ended. It outlasts an outage of the masters.
 func AwaitStart(ctx context.Context, op *cmdutil.Operator, id string) (*KnownTask, error) {
 	op.Progress("waiting for task %s to start; `mezzo ps` says why it waits", output.OneLine(id))
-	for wait := cmdutil.FollowInterval; ; wait = min(2*wait, cmdutil.MaxPollInterval) {
-		if err := pause.For(ctx, wait); err != nil {
-			return nil, err
-		}
+	var waiter *cmdutil.Waiter
+	for {
 		var l *views.Lookup
 		if err := op.Outlast(ctx, func() (err error) {
 			l, err = LookUp(ctx, op, id, true /* includeEnded */)
@@ -225,13 +223,30 @@ func AwaitStart(ctx context.Context, op *cmdutil.Operator, id string) (*KnownTas
 		if l.Task == nil || l.Task.State != views.TaskWaiting && l.Task.State != views.TaskStaging {
 			return AwaitTaskOrService(ctx, op, l, id, true /* includeEnded */)
 		}
+		if waiter == nil {
+			waiter = waiterFor(op, &l.Task.Task)
+			defer waiter.Close()
+		}
+		if err := waiter.Wait(ctx); err != nil {
+			return nil, err
+		}
 	}
 }
 
-// AwaitEnd waits until the task has ended and returns it in its last state. It calls notYet after each poll before that,
+// waiterFor returns a Waiter for the changes of a task.
+func waiterFor(op *cmdutil.Operator, t *views.Task) *cmdutil.Waiter {
+	if t.BuiltIn {
+		return op.NewWaiter(t.Team)
+	}
+	return cmdutil.NewPoller()
+}
+
+// AwaitEnd waits until the task has ended and returns it in its last state. It calls notYet after each read before that,
 // with the task as it was last seen. It outlasts an outage of the masters.
 func AwaitEnd(ctx context.Context, op *cmdutil.Operator, t *KnownTask, notYet func(*KnownTask) error) (*KnownTask, error) {
-	for wait := cmdutil.FollowInterval; ; wait = min(2*wait, cmdutil.MaxPollInterval) {
+	waiter := waiterFor(op, &t.Task)
+	defer waiter.Close()
+	for {
 		err := op.Outlast(ctx, func() error {
 			now, err := reloadTask(ctx, op, t)
 			t = cmp.Or(now, t)
@@ -243,7 +258,7 @@ func AwaitEnd(ctx context.Context, op *cmdutil.Operator, t *KnownTask, notYet fu
 		if err := notYet(t); err != nil {
 			return nil, err
 		}
-		if err := pause.For(ctx, wait); err != nil {
+		if err := waiter.Wait(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -64,10 +64,21 @@ func Judge(now time.Time, w *api.Wait, p *api.Project, releases []api.Release) a
 		return j.Verdict
 	}
 	j.conclude(p, isOpen, quiet)
+	if j.Outcome == api.InProgress {
+		j.RecheckSeconds = untilNextLimit(w.Waited()).Seconds()
+	}
 	if j.Failure != nil && j.Outcome != api.InProgress {
 		j.Outcome, j.Reason = api.GaveUp, append(j.Reason, release.FailureLines()...)
 	}
 	return j.Verdict
+}
+
+// untilNextLimit returns the time until a wait reaches the next of the short limits, or 0 if it has passed them all.
+func untilNextLimit(waited time.Duration) time.Duration {
+	if waited < siteCheckTime {
+		return siteCheckTime - waited
+	}
+	return max(returnTime-waited, 0)
 }
 
 // decisive returns the release whose outcome is that of the release with a number: itself, or the one that has taken it over.

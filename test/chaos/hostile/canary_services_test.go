@@ -80,6 +80,7 @@ func (p *prober) useServices(victim known) {
 			p.send(path, http.MethodGet, p.cluster.Master, path+"?"+team, http.Header{teams.Header: {team}}, nil)
 		}
 		p.readEvents(api.EventsPath + "?team=" + team)
+		p.readEvents(api.WatchPath + "?team=" + team)
 		run := "?" + url.Values{"team": {team}, "id": {victim["run"]}}.Encode()
 		p.send(api.OneOffPath, http.MethodGet, p.cluster.Master, api.OneOffPath+run, http.Header{}, nil)
 		p.send(api.OneOffEndsPath, http.MethodGet, p.cluster.Master, api.OneOffEndsPath+run, http.Header{}, nil)

@@ -30,7 +30,7 @@ func (p probes) addServices(c cluster) {
 	}
 	for _, path := range []string{
 		api.Path, api.VersionsPath, api.RunsPath, api.VolumesPath, api.EventsPath, api.TraefikPath, api.PrometheusPath, api.MetricsPath,
-		api.ReleasesPath, api.FailuresPath, api.OversizedPath, sites.Path,
+		api.ReleasesPath, api.FailuresPath, api.OversizedPath, api.WatchPath, sites.Path,
 	} {
 		add(access.ViewServices, path+"?project=p&service=s", "")
 	}

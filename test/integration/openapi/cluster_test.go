@@ -176,6 +176,7 @@ func (c *checker) useServices(cluster *native.Cluster) views.Task {
 	c.expect(http.StatusNotFound, "POST /services/snapshots/command", `{"verb": "snapshot", "volumes": ["none"]}`)
 	c.succeed("GET /services/snapshots?volume=shop_data")
 	c.succeed("GET /services/versions?project=shop&service=huge", "GET /services/releases", "GET /services/events?last=100")
+	c.succeed("GET /services/watch")
 	c.expect(http.StatusBadRequest, "POST /services/submit", `{"project": {"name": "shop", "services": [{"name": "?"}, {"name": "!"}]}}`)
 	c.expect(http.StatusRequestEntityTooLarge, "POST /services/plan", `{"keep": [`+strings.Repeat(`"",`, 100_000)+`""]}`)
 	c.expect(http.StatusNotFound, "POST /services/command", `{"project": "none", "verb": "down"}`)

@@ -1741,6 +1741,12 @@ class ServicesTask(TypedDict):
     was_ready: NotRequired[bool]
 
 
+class ServicesTeamUpdate(TypedDict):
+    """TeamUpdate is one line of a team's watch. A client that waits for something reads the state again after each line with Changed."""
+
+    changed: NotRequired[bool]
+
+
 class ServicesTerms(TypedDict):
     """Terms say when a one-off job may start, and how often. The zero value starts one task as soon as there is capacity."""
 
@@ -1844,6 +1850,7 @@ class ServicesVerdict(TypedDict):
     outcome: ServicesOutcome
     project: NotRequired[ServicesProject]
     reason: NotRequired[list[str]]
+    recheck_seconds: NotRequired[float]
 
 
 class ServicesVersion(TypedDict):

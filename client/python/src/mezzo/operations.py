@@ -363,6 +363,11 @@ class Operations:
         request = Request("GET", "/services/volumes", query={"team": team, "project": project, "service": service, "stored_on": stored_on})
         return cast('api.ServicesVolumes', self.transport.json(request))
 
+    def watch_team(self, *, team: str | None = None) -> Generator[api.ServicesTeamUpdate, None, None]:
+        """Learn when the services, jobs or volumes of a team may have changed."""
+        request = Request("GET", "/services/watch", query={"team": team})
+        return self.transport.lines(request)
+
     def end_session(self) -> None:
         """End a browser's session."""
         request = Request("DELETE", "/session")

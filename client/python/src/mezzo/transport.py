@@ -22,7 +22,7 @@ MAX_ANSWER_BYTES = 256 << 20
 MAX_LINE_BYTES = 16 << 20
 MAX_REFUSAL_BYTES = 1 << 20
 
-HEARTBEATS = {"/services/one-offs/watch", "/services/events"}
+HEARTBEATS = {"/services/one-offs/watch", "/services/events", "/services/watch"}
 REPEATABLE = {"/services/plan", "/services/verdict", "/services/one-offs/submit", "/services/one-offs/kill"}
 
 T = TypeVar("T")
