@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"os"
 	"time"
 
 	"mezzo/agent/capacity"
@@ -52,7 +51,9 @@ type usageMeter struct {
 	io      *ioGuard                              // protects the shares of disks; nil without --io_control=auto
 	stalls  contention.Finder                     // finds the containers that wait because of a neighbour
 
-	sleepers meter.Sleepers // belongs to the worker that takes the samples
+	// These belong to the worker that takes the samples.
+	sleepers meter.Sleepers
+	proc     *node.OpenFiles
 }
 
 // newUsageMeter returns the meter of an agent that offers these resources, with the guards that act on its samples.
@@ -65,6 +66,7 @@ func newUsageMeter(ctx context.Context, l *loop, d Deps, m capacity.Machine, pla
 		Inbox: l.Inbox, log: l.log, interval: l.cfg.UsageInterval, daemon: d.Containers, runner: l.runner, master: l.master,
 		onFinalUsage: l.records.setFinalUsage, tally: l.tally, step: l.step, disk: l.disk.manager.Status, volumeOps: l.volumeOps,
 		groups: make(map[ids.ContainerID]*isolator.Usage), window: l.cfg.SlackWindow, pool: pool, io: newIOGuard(l.log, d),
+		proc: node.NewOpenFiles("/proc"),
 	}, nil
 }
 
@@ -128,7 +130,7 @@ func (m *usageMeter) read(running []sampled) samples {
 	defer cancel()
 	s := samples{containers: make(map[ids.ContainerID]isolator.Usage, len(running))}
 	s.reused = make(map[ids.ContainerID]meter.Reuse, len(running))
-	s.node, s.nodeErr = node.Read(os.DirFS("/proc"))
+	s.node, s.nodeErr = node.Read(m.proc)
 	s.node.Used.At = cmp.Or(s.node.Used.At, time.Now()) // it is zero after an error
 	m.sleepers.Begin(s.node.Used)
 	for _, one := range running {

@@ -129,8 +129,8 @@ func (st *Store) state() *directory.State { return st.latest.Load().state }
 
 // Intervals of Run.
 const (
-	fileInterval  = 500 * time.Millisecond // between two looks at the files
-	startInterval = 20 * time.Millisecond  // between two looks for a leader, while logins wait
+	fileInterval  = time.Second           // between two looks at the files
+	startInterval = 20 * time.Millisecond // between two looks for a leader, while logins wait
 )
 
 // Run follows the log and this master's files until ctx ends.

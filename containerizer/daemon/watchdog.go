@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	containerd "github.com/containerd/containerd/v2/client"
@@ -20,6 +21,8 @@ import (
 // So each call has a generous deadline, and ends much earlier if containerd does not even answer pings.
 const (
 	pingInterval = time.Second
+	// idleIntervals is how many ping intervals pass between two pings while nothing else calls containerd. A ping wakes both processes.
+	idleIntervals = 5
 	// maxMissedPings is how many ping intervals without an answer end all calls.
 	maxMissedPings = 45
 
@@ -34,6 +37,8 @@ var (
 
 // watchdog pings containerd, and puts deadlines on the calls of a client.
 type watchdog struct {
+	isUsed atomic.Bool // a call has begun, or a wait for a process has ended, since the last ping
+
 	mu sync.Mutex
 	// missed counts ticks, not time, so that a pause of this process is not blamed on containerd.
 	missed int
@@ -68,20 +73,26 @@ func (w *watchdog) run(ctx context.Context, c *containerd.Client) {
 	var pings sync.WaitGroup
 	defer pings.Wait()
 	answer := make(chan error, 1)
-	for outstanding := false; ; {
+	for outstanding, untilPing := false, 0; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case err := <-answer:
 			outstanding = false
 			w.count(err == nil)
+			if err != nil {
+				untilPing = 0
+			}
 		case <-tick:
 			tick = cadence.After(pingInterval)
 			if outstanding {
 				w.count(false)
 				continue
 			}
-			outstanding = true
+			if untilPing--; !w.isUsed.Swap(false) && untilPing > 0 {
+				continue
+			}
+			outstanding, untilPing = true, idleIntervals
 			pings.Go(func() {
 				_, err := c.Version(ctx)
 				answer <- err
@@ -128,7 +139,11 @@ func (w *watchdog) unary(
 ) error {
 	name := method[strings.LastIndexByte(method, '.')+1:]
 	if name == "Tasks/Wait" { // it lasts as long as the process
+		defer w.isUsed.Store(true) // it also ends if containerd dies
 		return invoke(ctx, method, req, reply, cc, opts...)
+	}
+	if name != "Version/Version" {
+		w.isUsed.Store(true)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout, errOverdue)
 	defer cancel()
@@ -146,6 +161,7 @@ func (w *watchdog) unary(
 func (w *watchdog) stream(
 	ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption,
 ) (grpc.ClientStream, error) {
+	w.isUsed.Store(true)
 	ctx, release := w.whileAlive(ctx)
 	s, err := open(ctx, desc, cc, method, opts...)
 	if err != nil {

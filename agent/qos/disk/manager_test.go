@@ -278,14 +278,14 @@ func TestRetainedCopyCounts(t *testing.T) {
 	testenv.Until(t, "its room is free", func() bool { return m.idle.byTenant()[owner.Principal].Bytes == 0 })
 }
 
-// TestSleeperIsMeasuredRarely counts the measurements of a container in four minutes.
+// TestSleeperIsMeasuredRarely counts the measurements of a container in ten minutes.
 func TestSleeperIsMeasuredRarely(t *testing.T) {
 	for _, row := range []struct {
 		name    string
 		runs    time.Duration
 		volumes []string
 		want    int
-	}{{"it sleeps", 0, nil, 4}, {"it runs", 1, nil, 16}, {"it has a volume", 0, []string{t.TempDir()}, 16}} {
+	}{{"it sleeps", 0, nil, 2}, {"it runs", 1, nil, 40}, {"it has a volume", 0, []string{t.TempDir()}, 40}} {
 		cpu := time.Second
 		m := New(Config{
 			Log: slog.New(slog.DiscardHandler), WorkDir: t.TempDir(), Interval: 15 * time.Second,
@@ -294,7 +294,7 @@ func TestSleeperIsMeasuredRarely(t *testing.T) {
 		})
 		e := &entry{Target: Target{Container: "c", Members: []Member{{Container: "c"}}, Dirs: []string{t.TempDir()}, Volumes: row.volumes}}
 		got := 0
-		for second := range int64(240) {
+		for second := range int64(600) {
 			cpu += row.runs
 			if now := time.Unix(second, 0); m.isDue(e, now, 0) {
 				e.last = m.measure(t.Context(), e.Target, now)

@@ -183,7 +183,7 @@ func (m *Manager) startMeasurements(ctx context.Context, now time.Time, room int
 }
 
 // maxSkipped is the number of intervals after which even a target that has not run is measured, because others can write its files.
-const maxSkipped = 4
+const maxSkipped = 20
 
 // hasChanged reports whether a target has run, or has got a new limit, since its last measurement began. If not, it sets e.checked.
 func (m *Manager) hasChanged(e *entry, now time.Time) bool {

@@ -75,7 +75,7 @@ func (s *Sleepers) Begin(machine isolator.Usage) {
 // Reuse calls cpuTime only if that can save a whole sample. It postpones a sample only if mayPostpone is set.
 func (s *Sleepers) Reuse(id ids.ContainerID, mayPostpone bool, cpuTime func() (time.Duration, error)) (isolator.Usage, Reuse) {
 	last, now := s.last[id], s.machine.At
-	if last == nil || s.stalled || now.Sub(last.taken) >= maxRepeat {
+	if last == nil || now.Sub(last.taken) >= maxRepeat || s.stalled && last.MemPressure != nil { // Without cgroups v2, no guard acts.
 		return isolator.Usage{}, Outdated
 	}
 	mayWait := mayPostpone && last.light && s.turn > 0 && now.Sub(last.taken) < s.turn

@@ -28,7 +28,7 @@ func TestSleepers(t *testing.T) {
 		{"the machine's disk is busy", func(_, m *isolator.Usage, d time.Duration) { m.IOPressure = waits(d / 10) }, 60},
 	} {
 		var s Sleepers
-		var container, machine isolator.Usage
+		container, machine := isolator.Usage{MemPressure: waits(0)}, isolator.Usage{}
 		got := 0
 		for elapsed := time.Duration(0); elapsed < time.Minute; elapsed += time.Second {
 			machine.At = time.Unix(0, 0).Add(elapsed)

@@ -12,7 +12,7 @@ import (
 
 // maxReuse is the age at which a scan is repeated in any case. It bounds the delay for a change that Signs miss: another process
 // may replace one socket with another between two looks.
-const maxReuse = 30 * time.Second
+const maxReuse = 5 * time.Minute
 
 // Signs are cheap readings that change if the sockets of a task may have. The caller must take them before the scan.
 type Signs struct {
