@@ -28,9 +28,6 @@ import (
 	"mezzo/containerizer/cache"
 )
 
-// diskRefreshDelay lets one refresh of the manager's targets cover many changes of containers.
-const diskRefreshDelay = 100 * time.Millisecond
-
 // diskWatch is the part of the loop that connects the core with the manager of the disk. It gives the manager the running
 // containers, and passes the manager's verdicts to the core.
 type diskWatch struct {
@@ -39,7 +36,9 @@ type diskWatch struct {
 	blobs   *blobstore.Store // the snapshots of other agents, which the manager counts
 	workDir string
 	step    func(core.Event) // applies an event to the agent's core
+	views   viewer           // that core
 
+	diskTargets
 	due     <-chan time.Time         // fires when the manager's targets must be refreshed; nil while they are up to date
 	adopted map[ids.ContainerID]bool // the containers that an earlier agent process launched
 
@@ -51,7 +50,7 @@ type diskWatch struct {
 }
 
 func newDiskWatch(l *loop, d Deps, log *slog.Logger) *diskWatch {
-	w := &diskWatch{Inbox: l.Inbox, workDir: l.cfg.WorkDir, step: l.step, adopted: make(map[ids.ContainerID]bool)}
+	w := &diskWatch{Inbox: l.Inbox, workDir: l.cfg.WorkDir, step: l.step, views: l.core, adopted: make(map[ids.ContainerID]bool)}
 	w.caches, w.cacheUsers = d.Caches, make(map[ids.ContainerID][]ids.ContainerID)
 	check := func(r disk.Request) error { return w.manager.Check(context.Background(), r) }
 	repositories := workdir.Repositories(l.cfg.WorkDir)
@@ -107,25 +106,9 @@ func (w *diskWatch) deliver() {
 	}
 }
 
-// notice schedules a refresh if an event or an effect of the core may change the manager's targets.
-func (w *diskWatch) notice(change any) {
-	switch change := change.(type) {
-	case core.Adopt:
-		w.adopted[change.Container] = true
-	case core.Launched, core.LaunchFailed, core.Exited, core.Destroyed, core.Act, core.Resize:
-	default:
-		return
-	}
-	if w.due == nil {
-		w.due = time.After(diskRefreshDelay)
-	}
-}
-
-// refresh gives the manager the running custom executors, the running tasks that have no custom executor, and the task groups.
-func (w *diskWatch) refresh(v *core.View) {
-	w.due = nil
-	var all []disk.Target
-	launching := make(map[ids.ContainerID]bool)
+// describe adds the containers of v to w.targets and w.launching.
+func (w *diskWatch) describe(v *core.View) {
+	all, launching := w.targets, w.launching
 	for _, f := range v.Frameworks {
 		for _, x := range f.Executors {
 			// Skip task groups, which groupTargets adds below, and executors that are still being launched, whose PID is 0.
@@ -163,8 +146,7 @@ func (w *diskWatch) refresh(v *core.View) {
 	for _, n := range v.Nested {
 		launching[n.Container] = n.PID == 0 && !n.Ended
 	}
-	w.manager.Set(w.addCaches(all))
-	w.manager.SetLaunching(launching)
+	w.targets = all
 }
 
 // groupTargets describes each task group of f in which a container has started. tasks are the running tasks of f.

@@ -119,7 +119,7 @@ func (l *loop) run(ctx context.Context) error {
 			l.bridge.check()
 		case <-l.disk.due:
 			l.pulse.Beat()
-			l.disk.refresh(l.core.LiveView())
+			l.disk.refreshChanged()
 		case <-collect.C:
 			l.pulse.Beat()
 			l.sandboxes.collect()
