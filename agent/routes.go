@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -75,6 +76,7 @@ type router struct {
 
 	view    *view.View                   // what the agent knows of the cluster network
 	tracker traffic.Tracker[core.Effect] // the agent's endpoints, and the signals that wait
+	renamed map[ids.ContainerID]bool     // the containers for which the view may have other host names than the core
 	waiters []waiter                     // launches that wait for a confirmation, oldest first
 	timer   *time.Timer                  // wakes the loop; nil until it is needed
 
@@ -105,6 +107,7 @@ func newRouter(l *loop, d Deps) *router {
 	r := &router{
 		Inbox: l.Inbox, log: l.log, core: l.core, step: l.step, master: l.master, network: d.Network, view: view.New(),
 		path: filepath.Join(l.cfg.WorkDir, "meta", "routes"), hasSockets: newSocketCheck(d.Containers),
+		renamed: map[ids.ContainerID]bool{},
 		addressOf: func(id ids.ContainerID) netip.Addr {
 			if ns := d.Containers.Network(id); ns != nil && ns.Cluster != nil {
 				return ns.Cluster.Address
@@ -156,29 +159,53 @@ func (r *router) sync() []core.Effect {
 		r.reportProblems()
 	}
 	if !r.view.Config().Subnet.IsValid() && r.tracker.Len() == 0 {
+		r.core.TakeChangedContainers() // the first subnet makes the router look at all
 		return nil
 	}
 	now := time.Now()
-	r.syncEndpoints(now)
+	r.syncChanged(now)
 	due := r.tracker.Release(now)
 	r.startWorker(now)
 	r.resetTimer()
 	return due
 }
 
+// syncEndpoints reports the changes of all endpoints.
 func (r *router) syncEndpoints(now time.Time) {
-	var endpoints []traffic.Endpoint
-	for e := range r.core.Endpoints() {
-		if address := r.addressOf(e.Container); address.IsValid() {
-			o := view.Owner{Framework: string(e.Framework), ID: e.ID, Executor: e.Executor}
-			local := view.Local{Address: address, Ready: e.Ready, Fallback: e.Fallback}
-			names, _ := r.view.RoutesOf(o)
-			endpoints = append(endpoints, traffic.Endpoint{
-				Owner: o, Container: e.Container, Local: local, Backend: r.view.IsBackend(o), Routes: names,
-			})
+	r.report(r.tracker.Sync(now, r.describe(slices.Collect(r.core.Endpoints()))))
+}
+
+// syncChanged is like syncEndpoints, but looks only at the containers that the core or the view has changed, and at those that have
+// got an address.
+func (r *router) syncChanged(now time.Time, addressed ...ids.ContainerID) {
+	changed := slices.Concat(addressed, r.core.TakeChangedContainers(), r.tracker.ContainersOf(r.view.TakeChangedOwners()))
+	r.report(r.tracker.SyncChanged(now, changed, func(id ids.ContainerID) []traffic.Endpoint {
+		delete(r.renamed, id)
+		return r.describe(r.core.EndpointsIn(id))
+	}))
+}
+
+// describe returns those of the endpoints that have an address, with what the view knows of them. It adds to r.renamed.
+func (r *router) describe(all []core.Endpoint) (endpoints []traffic.Endpoint) {
+	for _, e := range all {
+		address, o := r.addressOf(e.Container), ownerOf(e)
+		if !address.IsValid() {
+			continue
 		}
+		names, isKnown := r.view.RoutesOf(o)
+		if isKnown && names != e.Routes {
+			r.renamed[e.Container] = true
+		}
+		local := view.Local{Address: address, Ready: e.Ready, Fallback: e.Fallback}
+		endpoints = append(endpoints, traffic.Endpoint{
+			Owner: o, Container: e.Container, Local: local, Backend: r.view.IsBackend(o), Routes: names,
+		})
 	}
-	r.report(r.tracker.Sync(now, endpoints))
+	return endpoints
+}
+
+func ownerOf(e core.Endpoint) view.Owner {
+	return view.Owner{Framework: string(e.Framework), ID: e.ID, Executor: e.Executor}
 }
 
 // report applies a report, which may be nil, to the agent's own view, and sends it.
@@ -394,20 +421,22 @@ func (r *router) update(u *routes.Update) {
 	}
 	r.updates.received = max(r.updates.received, u.GetNumber())
 	r.updates.changed, r.updates.unsaved = true, true
+	if u.GetPlan() != nil { // the agent may not have had a subnet before
+		r.syncEndpoints(now)
+	}
 	r.followRoutes(now)
 }
 
 // followRoutes tells the core of the tasks whose host names the master has changed.
 func (r *router) followRoutes(now time.Time) {
+	r.syncChanged(now) // from here on, the tasks do not count as routed
 	var changes []core.RoutesChanged
-	for e := range r.core.Endpoints() {
-		o := view.Owner{Framework: string(e.Framework), ID: e.ID, Executor: e.Executor}
-		if names, isKnown := r.view.RoutesOf(o); isKnown && names != e.Routes {
-			changes = append(changes, core.RoutesChanged{Container: e.Container, Routes: names})
+	for _, id := range slices.Sorted(maps.Keys(r.renamed)) {
+		for _, e := range r.core.EndpointsIn(id) {
+			if names, isKnown := r.view.RoutesOf(ownerOf(e)); isKnown && names != e.Routes {
+				changes = append(changes, core.RoutesChanged{Container: id, Routes: names})
+			}
 		}
-	}
-	if len(changes) > 0 {
-		r.syncEndpoints(now) // from here on, the tasks do not count as routed
 	}
 	for _, change := range changes {
 		r.step(change)
@@ -436,10 +465,10 @@ func (r *router) wakeLaunches() {
 // container's networks admit that address, so that the task can connect at once, or after traffic.Patience.
 //
 // Errors: errs.Conflict if this machine can't forward a published port.
-func (r *router) announce(ctx context.Context, ports []request.Port) error {
+func (r *router) announce(ctx context.Context, container ids.ContainerID, ports []request.Port) error {
 	confirmed := make(chan struct{})
 	_, err := inbox.Ask(ctx, r.Inbox, func() bool {
-		r.syncEndpoints(time.Now())
+		r.syncChanged(time.Now(), container)
 		r.waiters = append(r.waiters, waiter{r.tracker.Number(), confirmed})
 		r.wakeLaunches()
 		return true

@@ -52,11 +52,15 @@ func (c *Core) liveTouched() []*taskEntry {
 	return live
 }
 
-// reschedule sets the timers of all that is touched, and counts the tasks' unacknowledged updates.
+// reschedule sets the timers of all that is touched, counts the tasks' unacknowledged updates, and notes whose endpoints may have changed.
 func (c *Core) reschedule() {
 	for _, e := range c.touchedTasks {
 		at, ok := e.nextWake(c)
 		c.setAlarm(&e.alarm, at, ok, e)
+		c.noteChanged(e.container.id)
+		if e.executor != nil {
+			c.noteChanged(e.executor.container.id)
+		}
 		e.framework.pendingCount += e.stream.Pending() - e.pendingCount
 		e.framework.pendingBytes += e.stream.Bytes() - e.pendingBytes
 		e.pendingCount, e.pendingBytes = e.stream.Pending(), e.stream.Bytes()
@@ -64,6 +68,7 @@ func (c *Core) reschedule() {
 	for _, x := range c.touchedExecutors {
 		at, ok := x.nextWake(c)
 		c.setAlarm(&x.alarm, at, ok, x)
+		c.noteChanged(x.container.id)
 	}
 	c.touchedTasks, c.touchedExecutors = nil, nil
 }

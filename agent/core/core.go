@@ -98,6 +98,8 @@ type Core struct {
 	touchedTasks     []*taskEntry
 	touchedExecutors []*executor
 
+	changedContainers map[ids.ContainerID]bool // see TakeChangedContainers
+
 	now     time.Time // time of the current Step
 	effects []Effect  // effects of the current Step, in order
 }

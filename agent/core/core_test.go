@@ -64,8 +64,9 @@ func TestScripts(t *testing.T) {
 
 // script is the state of one running test script.
 type script struct {
-	core *Core
-	now  time.Time
+	core   *Core
+	now    time.Time
+	router follower
 }
 
 // run executes one command and returns its output. The argument "at" sets the clock first.
@@ -83,7 +84,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		return formatView(s.core.View())
 	}
 	effects := s.core.Step(s.now, s.event(t, d))
-	if err := s.core.Check(); err != nil {
+	if err := errors.Join(s.core.Check(), s.router.check(s.core)); err != nil {
 		t.Errorf("%s: after %s: %v", d.Pos, d.Cmd, err)
 	}
 	var out strings.Builder

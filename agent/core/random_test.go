@@ -25,6 +25,7 @@ import (
 // world simulates everything around a core for TestRandomWorld: the master, frameworks, executors,
 // the containerizer, the disk and the clock.
 type world struct {
+	router      follower
 	core        *Core
 	now         time.Time
 	launching   []ids.ContainerID                 // awaiting Launched or LaunchFailed
@@ -147,7 +148,7 @@ func (w *world) perform(t failer, effects []Effect, ev Event, wasAttached bool) 
 			}
 		}
 	}
-	if err := w.core.Check(); err != nil {
+	if err := errors.Join(w.core.Check(), w.router.check(w.core)); err != nil {
 		t.Fatalf("after %T: %v", ev, err)
 	}
 }

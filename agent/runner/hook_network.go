@@ -18,8 +18,8 @@ type Network struct {
 	Reach func(role, principal string) reach.Rules
 	// ClusterRange returns the addresses of the cluster network, or the zero value.
 	ClusterRange func() netip.Prefix
-	// Announce waits until the other agents know a new address.
-	Announce func(context.Context, []request.Port) error
+	// Announce waits until the other agents know the new address of a container.
+	Announce func(context.Context, ids.ContainerID, []request.Port) error
 	// Serve starts to serve the agent's API in a container's network namespace, and StopServing ends that, if it has begun.
 	Serve       func(id ids.ContainerID, namespacePath string) error
 	StopServing func(ids.ContainerID)
@@ -45,7 +45,7 @@ func (h networkHook) joined(ctx context.Context, l *launch, ns *tasknet.Namespac
 		if spec := l.Plan.Spec.Network; spec != nil {
 			ports = spec.Request.Ports
 		}
-		if err := h.network.Announce(ctx, ports); err != nil {
+		if err := h.network.Announce(ctx, l.Container, ports); err != nil {
 			return err
 		}
 	}

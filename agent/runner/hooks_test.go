@@ -406,7 +406,7 @@ func TestNetworkHook(t *testing.T) {
 	joined, local := &tasknet.Namespace{Dir: "/ns", Cluster: &network.Attachment{}}, &tasknet.Namespace{Dir: "/ns"}
 	h := networkHook{log: slog.New(slog.DiscardHandler), network: Network{
 		Reach: rulesOf,
-		Announce: func(_ context.Context, ports []request.Port) error {
+		Announce: func(_ context.Context, _ ids.ContainerID, ports []request.Port) error {
 			calls = append(calls, fmt.Sprint("announce ", len(ports)))
 			return failure
 		},

@@ -32,6 +32,8 @@ type View struct {
 	local       map[Owner]Local
 	derived     derived
 
+	changedOwners map[Owner]bool // see TakeChangedOwners
+
 	// networks has the published state of each topic that is a network, except for those in stale.
 	networks btree.Map[string, *Network]
 	stale    map[topicID]bool
@@ -180,7 +182,10 @@ func (v *View) applyPart(p *routes.Part) {
 // setEndpoint adds an endpoint to t or replaces it. It removes the endpoint if r is nil.
 func (v *View) setEndpoint(t *topic, id uint64, r *routes.Endpoint) {
 	v.stale[t.id] = true
-	if t.endpoints[id] != nil {
+	if old := t.endpoints[id]; old != nil {
+		if v.derived.entries[entryID{t, id}].own {
+			v.noteOwner(old)
+		}
 		v.derived.removeEndpoint(entryID{t, id})
 	}
 	if r == nil {
@@ -195,6 +200,7 @@ func (v *View) setEndpoint(t *topic, id uint64, r *routes.Endpoint) {
 		serves := local.Serves() && !r.GetEnded() && routes.Number(local.Address) == r.GetAddress()
 		e.ready, e.fallback = serves && local.Ready, serves && local.Fallback
 		e.suspect, e.routes = false, r.Routes()
+		v.noteOwner(r)
 	}
 	v.derived.addEndpoint(entryID{t, id}, e)
 	t.shownEndpoints.Set(id, newEndpoint(r, t.id.Name, e.ready, e.suspect))
@@ -240,6 +246,20 @@ func (v *View) SetLocal(o Owner, l Local) {
 	for _, id := range slices.Collect(maps.Keys(v.derived.own[o])) {
 		v.setEndpoint(id.topic, id.id, id.topic.endpoints[id.id])
 	}
+}
+
+// TakeChangedOwners returns the agent's own endpoints for which IsBackend or RoutesOf may have changed since the previous call, unsorted.
+func (v *View) TakeChangedOwners() []Owner {
+	changed := slices.Collect(maps.Keys(v.changedOwners))
+	v.changedOwners = nil
+	return changed
+}
+
+func (v *View) noteOwner(r *routes.Endpoint) {
+	if v.changedOwners == nil {
+		v.changedOwners = map[Owner]bool{}
+	}
+	v.changedOwners[OwnerOf(r.GetOwner())] = true
 }
 
 // IsBackend reports whether one of the agent's own endpoints has a service or a published port.

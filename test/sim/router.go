@@ -2,11 +2,13 @@ package sim
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"mezzo/agent/core"
 	"mezzo/agent/core/task"
 	"mezzo/agent/traffic"
+	"mezzo/api/mesos/ids"
 	"mezzo/api/wire/link"
 	"mezzo/api/wire/routes"
 	"mezzo/network/view"
@@ -61,15 +63,21 @@ func (r *router) sync() []core.Effect {
 	if !r.inNetwork() {
 		return nil
 	}
-	r.syncEndpoints()
+	c := r.agent.core
+	changed := append(c.TakeChangedContainers(), r.tracker.ContainersOf(r.view.TakeChangedOwners())...)
+	endpointsIn := func(id ids.ContainerID) []traffic.Endpoint { return r.describe(c.EndpointsIn(id)) }
+	r.report(r.tracker.SyncChanged(r.agent.w.now, changed, endpointsIn))
 	due := r.tracker.Release(r.agent.w.now)
 	r.wake.follow(r.tracker.NextWake())
 	return due
 }
 
 func (r *router) syncEndpoints() {
-	var endpoints []traffic.Endpoint
-	for e := range r.agent.core.Endpoints() {
+	r.report(r.tracker.Sync(r.agent.w.now, r.describe(slices.Collect(r.agent.core.Endpoints()))))
+}
+
+func (r *router) describe(all []core.Endpoint) (endpoints []traffic.Endpoint) {
+	for _, e := range all {
 		if c := r.agent.host.container(e.Container); c != nil && c.address.IsValid() {
 			o := view.Owner{Framework: string(e.Framework), ID: e.ID}
 			endpoints = append(endpoints, traffic.Endpoint{
@@ -77,7 +85,7 @@ func (r *router) syncEndpoints() {
 			})
 		}
 	}
-	r.report(r.tracker.Sync(r.agent.w.now, endpoints))
+	return endpoints
 }
 
 func (r *router) report(report *routes.Report) {
