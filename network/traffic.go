@@ -140,6 +140,9 @@ func (n *Network) keepRenewing(ctx context.Context) {
 			continue
 		}
 		last = time.Now()
+		if count, size := datapath.FlowTable(); count == 0 && size > 0 { // a listing would still visit each bucket of the table
+			continue
+		}
 		var prompts []wiring.Prompt
 		var err error
 		flows, err = datapath.EachConnection(func(c wiring.Connection, left time.Duration) {
