@@ -27,11 +27,10 @@ build: ## build bin/mezzo, with its other names (mesos-master, mesos-agent, …)
 	go build -trimpath -ldflags '$(LDFLAGS)' -o bin/mezzo ./cmd/mezzo
 	@for n in mesos-master mesos-agent mesos-slave mesos-local; do ln -sf mezzo bin/$$n; done
 
-ui: $(UI_MODULES) ## build the web UI into ui/dist, after a change in ui/; needs Node.js 20.19 or newer
+ui: $(UI_MODULES) ## build the web UI into ui/dist, after a change in ui/; needs Node.js 26 or newer
 	ui/build.sh
 
 $(UI_MODULES): ui/package-lock.json
-	@test/deps.sh ui
 	cd ui && npm ci --ignore-scripts --no-audit --no-fund
 	@touch $@
 
@@ -58,7 +57,7 @@ test: ## run one end-to-end scenario for each capability, also in a VM, and the 
 test-all: test ## run `make test`, then all other tests but the long ones, lint, and the race detector
 	@$(call timed,phase-rest phase-vm-rest phase-race phase-lint)
 
-GOLANGCI_VERSION := v2.15.0
+GOLANGCI_VERSION := v2.16.0
 GOLANGCI_PACKAGE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)
 GOLANGCI := $(shell go env GOPATH)/bin/golangci-lint-$(GOLANGCI_VERSION)
 lint: lint-scripts lint-ui lint-go ## run gofmt, this project's own checks, lint-scripts, lint-ui, and golangci-lint (which includes go vet)

@@ -5,7 +5,7 @@ version=$1 out=$(realpath "$2")
 cd "$(dirname "$0")/.."
 
 # The wheel records the release of setuptools, so only a fixed one gives the same bytes.
-setuptools_version=80.9.0
+setuptools_version=84.2.1
 setuptools=${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/setuptools-$setuptools_version
 if [ ! -d "$setuptools" ]; then
 	python3 -m pip install --quiet --upgrade --target="$setuptools.new" setuptools==$setuptools_version

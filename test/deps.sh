@@ -1,7 +1,7 @@
 #!/bin/sh
 # deps.sh GROUP… installs the Debian packages that each group needs, unless they are already
 # installed. Groups: demo, scenarios (`make test`), native (all tests on this machine), gen (code generation), libmesos
-# (building libmesos.so), ui (the web UI), scripts (their linters), bench (benchmarks). test/e2e/vm/host-deps.sh installs the
+# (building libmesos.so), scripts (their linters), bench (benchmarks). test/e2e/vm/host-deps.sh installs the
 # packages for running VMs.
 set -eu
 
@@ -39,14 +39,11 @@ packages() {
 		echo dbus-daemon dbus-system-bus-common python3-dbus python3-gi gir1.2-glib-2.0 # for an unpacked firewalld
 		# The browser for the tests of the web UI.
 		echo chromium-headless-shell fonts-dejavu-core
-		# Any Node.js with npm will do, so install Debian's only if npm is missing.
-		command -v npm >/dev/null || echo nodejs npm
 		;;
 	libmesos)
 		command -v javac >/dev/null || echo default-jdk-headless
 		echo python3-pip
 		;;
-	ui) command -v npm >/dev/null || echo nodejs npm ;;
 	scripts) echo shellcheck python3-pip ;;
 	bench) echo etcd-server ;;
 	queue) echo crun slurmctld slurmd slurm-client munge ;;
@@ -58,7 +55,7 @@ packages() {
 	peers) packages demo && echo crun iptables libdevmapper1.02.1 ;;
 	gen) echo protobuf-compiler libprotobuf-dev ;; # the latter has google/protobuf/*.proto
 	*)
-		echo "deps.sh: no group $1; there are demo, scenarios, native, libmesos, ui, scripts, bench, queue, long, isolation, oversubscription, peers, vagrant and gen" >&2
+		echo "deps.sh: no group $1; there are demo, scenarios, native, libmesos, scripts, bench, queue, long, isolation, oversubscription, peers, vagrant and gen" >&2
 		exit 2
 		;;
 	esac

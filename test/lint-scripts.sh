@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-version=0.17.8
+version=0.17.9
 ruff=${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/test/ruff-$version
 test/deps.sh scripts
 if [ ! -d "$ruff" ]; then
@@ -22,8 +22,9 @@ files() {
 }
 
 code=0
-# ANN demands type annotations.
+# ANN demands type annotations. The client and the tests' programs also run in images with Debian 12's Python.
 files '*.py' '^#!.*python' | xargs -0r "$ruff/bin/ruff" check --no-cache --select=E,F,W,B,I,UP,ANN --line-length=140 \
-	--target-version=py311 --config='lint.isort.known-first-party=["mezzo"]' || code=1
+	--target-version=py315 --config='per-file-target-version={"client/python/**" = "py311", "**/{testdata,jobs}/**" = "py311"}' \
+	--config='lint.isort.known-first-party=["mezzo"]' || code=1
 files '*.sh' '^#!.*[/ ](ba|da)?sh\b' | xargs -0r shellcheck --external-sources || code=1
 exit $code

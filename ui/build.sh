@@ -3,8 +3,8 @@
 set -eu
 cd "$(dirname "$0")"
 
-if ! node -e 'const [a, b] = process.versions.node.split(".").map(Number); process.exit(a * 100 + b >= 2019 ? 0 : 1)'; then
-	echo "building the page needs Node.js 20.19 or newer: see https://nodejs.org/en/download" >&2
+if ! node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)'; then
+	echo "building the page needs Node.js 26 or newer: see https://nodejs.org/en/download" >&2
 	exit 1
 fi
 node_modules/.bin/vite build --logLevel warn

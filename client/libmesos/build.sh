@@ -8,7 +8,7 @@ file=$1 arch=${2:-}
 cd "$(dirname "$0")/../.."
 
 jdk=${JAVA_HOME:-$(dirname "$(dirname "$(readlink -f "$(command -v javac)")")")}
-export CGO_ENABLED=1 CGO_CFLAGS="-O2 -I$jdk/include -I$jdk/include/linux"
+export CGO_ENABLED=1 CGO_CFLAGS="-std=gnu23 -O2 -I$jdk/include -I$jdk/include/linux"
 
 if [ -n "$arch" ]; then
 	case $arch in
@@ -19,11 +19,11 @@ if [ -n "$arch" ]; then
 		exit 2
 		;;
 	esac
-	zig=${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/ziglang-0.13.0
+	zig=${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/ziglang-0.17.1
 	if [ ! -d "$zig" ]; then
 		mkdir -p "$(dirname "$zig")"
 		new=$(mktemp -d "$zig.XXXXXX")
-		python3 -m pip install --quiet --target="$new" ziglang==0.13.0
+		python3 -m pip install --quiet --target="$new" ziglang==0.17.1
 		mv "$new" "$zig"
 	fi
 	export GOARCH="$arch" CC="$zig/ziglang/zig cc -target $cpu-linux-gnu.2.17 -fno-sanitize=undefined"

@@ -18,7 +18,7 @@ const source = "../../../client/python"
 
 // tools are packages from PyPI. Together they name a directory, so they must stay below 256 bytes.
 var tools = strings.Fields(`
-	pytest==9.2.0 iniconfig==2.3.1 pluggy==1.7.0 pygments==2.21.1 packaging==26.4 mypy==2.5.0
+	pytest==9.2.0 iniconfig==2.3.1 pluggy==1.7.0 pygments==3.0.0 packaging==26.4 mypy==2.5.0
 	mypy_extensions==1.2.0 typing_extensions==4.16.0 pathspec==1.1.1 librt==0.17.0 ast_serialize==0.13.1`)
 
 // pytestTimeout limits one run of pytest, which has several waits of a minute.
@@ -35,9 +35,13 @@ func TestTypes(t *testing.T) {
 }
 
 // TestScheduler runs the unit tests of the class Scheduler and of its transport, which need only the standard library.
+// They run on the project's Python, and on Debian's, which is as old as that of many images.
 func TestScheduler(t *testing.T) {
-	testenv.NeedProgram(t, native.Python)
-	run(t, "env", "PYTHONPATH=src", native.Python, "-B", "-m", "unittest", "tests/test_scheduler.py", "tests/test_transport.py")
+	for _, python := range []string{"python3", native.Python} {
+		testenv.NeedProgram(t, python)
+		run(t, "env", "PYTHONPATH=src", python, "-B", "-W", "error::DeprecationWarning", "-m", "unittest",
+			"tests/test_scheduler.py", "tests/test_transport.py")
+	}
 }
 
 func TestClient(t *testing.T) {
