@@ -67,10 +67,7 @@ func (s *service) restart() {
 			s.refuse("restart", "%.30q is not a number of attempts", attempts)
 		}
 	}
-	if p := s.deploy.RestartPolicy; p != nil {
-		if s.in.Restart != "" {
-			s.adapt("restart", "deploy.restart_policy takes precedence")
-		}
+	if p := s.deploy.RestartPolicy; p != nil { // It takes precedence, as the specification says.
 		// Docker Compose accepts the values of restart here too.
 		synonyms := map[string]spec.Condition{"always": spec.Always, "unless-stopped": spec.Always, "no": spec.Never}
 		*r = spec.Restart{Condition: cmp.Or(synonyms[p.Condition], spec.Condition(p.Condition))}

@@ -2,21 +2,22 @@
 package compose
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v4"
 
 	"mezzo/api/lazy"
 )
 
 // This file rewords the errors of compose-go and its YAML parser, which speak of tokens and Go's functions.
-// Their types are not exported, so it matches their texts. testdata/stories/problems has an example of each.
+// Most of their types are not exported, so it matches their texts. testdata/stories/problems has an example of each.
 
 // refuseFile turns an error of compose-go into one note for each problem.
 func (t *translator) refuseFile(err error, files []types.ConfigFile) {
@@ -27,12 +28,13 @@ func (t *translator) refuseFile(err error, files []types.ConfigFile) {
 		return
 	}
 	text := strings.Join(strings.Fields(err.Error()), " ")
-	if m := syntaxPattern().FindStringSubmatch(text); m != nil {
+	syntax, isSyntax := errors.AsType[*yaml.LoadError](err)
+	if m := syntaxPattern().FindStringSubmatch(text); isSyntax && m != nil {
 		var content []byte // stays empty for a file that another one includes
 		if i := slices.IndexFunc(files, func(f types.ConfigFile) bool { return f.Filename == m[1] }); i >= 0 {
 			content = files[i].Content
 		}
-		line, problem := explainSyntax(m[2], isFromParser(err), strings.Split(string(content), "\n"))
+		line, problem := explainSyntax(syntax, strings.Split(string(content), "\n"))
 		t.refuse("file", "%s line %d: %s", relativeTo(t.dir, m[1]), line, problem)
 		return
 	}
@@ -54,13 +56,12 @@ func (t *translator) refuseFile(err error, files []types.ConfigFile) {
 }
 
 var (
-	syntaxPattern = lazy.Regexp(`failed to parse (.*?): yaml: (.*)`)
-	castPattern   = lazy.Regexp(`error while interpolating (.*?): failed to cast to expected type: (.*)`)
+	syntaxPattern = lazy.Regexp(`failed to parse (.*?): `)
+	castPattern   = lazy.Regexp(`(\S+): ((?:failed to cast to expected type:|invalid mode) .*)`)
 	decodePattern = lazy.Regexp(`(?m)^'(\w+\[\S*)' (.*)$`) // such as 'services[web].volumes[0].tmpfs.size' …
 
 	requiredPattern = lazy.Regexp(`error while interpolating .*?required variable (\w+) is missing a value(.*)`)
 	pathPartPattern = lazy.Regexp(`[^.\[\]]+`)
-	linePattern     = lazy.Regexp(`line (\d+)(?:, column \d+)?: `)
 )
 
 // refuseAt refuses the value at a path such as {"services", "web", "ports", "0", "target"}.
@@ -97,6 +98,7 @@ var valueErrors = []struct {
 	{lazy.Regexp(`strconv\.\w+: parsing "(.*)": value out of range`), "a smaller number"},
 	{lazy.Regexp(`strconv\.ParseFloat: parsing "(.*)"`), wantNumber},
 	{lazy.Regexp(`strconv\.\w+: parsing "(.*)"`), wantWhole},
+	{lazy.Regexp(`invalid mode "(.*)":`), "an octal number"},
 	{lazy.Regexp(`invalid boolean: (.*)`), wantBoolean},
 	{lazy.Regexp(`invalid size: '(.*)'`), wantSize},
 	{lazy.Regexp(`invalid suffix`), wantSize},
@@ -118,39 +120,16 @@ func explainValue(cause string) string {
 	return cause
 }
 
-// isFromParser reports whether err comes from the stage of the YAML library that counts lines from 0. The others count from 1.
-func isFromParser(err error) bool {
-	for ; err != nil; err = errors.Unwrap(err) {
-		if reflect.TypeOf(err).Name() == "ParserError" {
-			return true
-		}
-	}
-	return false
-}
-
-// explainSyntax returns the line that a YAML error is about, counted from 1, and what is wrong there. message is like
-// "while parsing a block mapping at line 1, column 3: line 3, column 4: did not find expected key".
-func explainSyntax(message string, fromZero bool, lines []string) (line int, problem string) {
-	start, line := 0, 0 // where the enclosing element starts, and where the library gave up
-	problem = message
-	for i, m := range linePattern().FindAllStringSubmatchIndex(message, -1) {
-		line, _ = strconv.Atoi(message[m[2]:m[3]])
-		problem = message[m[1]:]
-		if i == 0 && !strings.Contains(message, "<unknown position>") {
-			start = line
-		}
-	}
-	if fromZero {
-		start++
-		line++
-	}
-	line = max(line, 1)
+// explainSyntax returns the line that a YAML error is about, and what is wrong there.
+func explainSyntax(err *yaml.LoadError, lines []string) (line int, problem string) {
+	line = max(err.Mark.Line, 1)                // where the library gave up
+	start := cmp.Or(err.ContextMark.Line, line) // where the enclosing element starts
 	source := ""
 	if line <= len(lines) {
 		source = lines[line-1]
 	}
 	indent := source[:len(source)-len(strings.TrimLeft(source, " \t"))]
-	has := func(part string) bool { return strings.Contains(message, part) }
+	has := func(part string) bool { return strings.Contains(err.ContextMsg+": "+err.Message, part) }
 	switch {
 	case has("tab character"), has("cannot start any token") && strings.Contains(indent, "\t"):
 		return line, "it is indented with a tab; YAML allows only spaces"
@@ -169,5 +148,5 @@ func explainSyntax(message string, fromZero bool, lines []string) (line int, pro
 	case has("could not find expected ':'"):
 		return start, "a colon is missing after the key"
 	}
-	return line, strings.TrimPrefix(problem, "mapping ")
+	return line, strings.TrimPrefix(err.Message, "mapping ")
 }
