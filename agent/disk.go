@@ -32,7 +32,7 @@ import (
 // containers, and passes the manager's verdicts to the core.
 type diskWatch struct {
 	*inbox.Inbox
-	manager *disk.Manager
+	manager *disk.Manager    // measures the disk, and decides who must give space back
 	blobs   *blobstore.Store // the snapshots of other agents, which the manager counts
 	workDir string
 	step    func(core.Event) // applies an event to the agent's core
@@ -45,7 +45,7 @@ type diskWatch struct {
 	caches     *cache.Store                          // may be nil
 	cacheUsers map[ids.ContainerID][]ids.ContainerID // the containers that mount each cache, by the ID of its target
 
-	mu       sync.Mutex
+	mu       sync.Mutex   // guards verdicts
 	verdicts []core.Event // from the manager, in order, until the loop takes them
 }
 

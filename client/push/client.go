@@ -120,7 +120,9 @@ func (l leader) send(ctx context.Context, r httpcall.Request) (answer, error) {
 	if err != nil {
 		return answer{}, l.explain(ctx, err)
 	}
-	return answer{status: resp.StatusCode, location: resp.Header.Get("Location"), layers: resp.Header.Get(uploads.LayersHeader), body: body}, nil
+	return answer{
+		status: resp.StatusCode, location: resp.Header.Get("Location"), layers: resp.Header.Get(uploads.LayersHeader), body: body,
+	}, nil
 }
 
 // explain adds the class errs.Unavailable to an error of the network or of the master itself, so that the operation is repeated.

@@ -70,8 +70,8 @@ func NewGroups(dir, program string) (*Groups, error) {
 // bootstrapPath returns the name under which the program is the bootstrap.
 func (g *Groups) bootstrapPath() string { return filepath.Join(g.dir, bootstrap.Program) }
 
-// link points g.bootstrapPath to the program. containerd 2.x forgets a running container if that path is missing when it starts. So the link
-// is replaced atomically, and also serves the containers of an earlier release, whose program may be gone.
+// link points g.bootstrapPath to the program. containerd 2.x forgets a running container if that path is missing when it starts.
+// So the link is replaced atomically, and also serves the containers of an earlier release, whose program may be gone.
 func (g *Groups) link() error {
 	if to, _ := os.Readlink(g.bootstrapPath()); to == g.program {
 		return nil

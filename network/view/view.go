@@ -23,7 +23,7 @@ const SubnetPatience = 15 * time.Minute
 
 // View is what one agent knows of the cluster network. Create it with New. It is not safe for concurrent use.
 type View struct {
-	config      Config
+	config      Config        // the latest one from the master
 	blocks      routes.Blocks // the agent's further blocks
 	grown       bool          // blocks has got new ones since the last Take
 	used, taken routes.Blocks // the used parts of the range, now and at the last Take

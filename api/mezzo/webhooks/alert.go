@@ -31,7 +31,9 @@ const (
 
 // IsCondition reports whether the alerts of a topic last, and have an end.
 func (t Topic) IsCondition() bool {
-	return slices.Contains([]Topic{Outage, CrashLoop, Snapshots, StuckShim, SickAgent, Certificate, Paused, AvoidedAgent, BlockedLaunch, Clock}, t)
+	return slices.Contains([]Topic{
+		Outage, CrashLoop, Snapshots, StuckShim, SickAgent, Certificate, Paused, AvoidedAgent, BlockedLaunch, Clock,
+	}, t)
 }
 
 // Verdict says whether the subject of an Alert needs attention.

@@ -49,7 +49,7 @@ func pullEnded(t *state.Task, cause onexit.Cause, digest string) {
 	sl.Service.MarkDirty()
 	if cause != onexit.Succeeded {
 		sl.Pull = nil
-		cause, t.Message = lifecycle.NoteWait(t, cause, t.Message)
+		cause, t.Edit().Message = lifecycle.NoteWait(t, cause, t.Message)
 		t.ReportEnd()
 		sl.Edit().Last = new(t.TaskRecord)
 		applyRestartPolicy(t, onexit.End{Cause: cause})

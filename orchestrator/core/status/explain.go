@@ -136,12 +136,12 @@ func explainHalt(s *state.Service) (text string, halted bool) {
 
 // findings has examples of what is wrong with the slots of a service that are not retired. Each may be nil.
 type findings struct {
-	slots, complete                  int
-	unplaced, failing                []*state.Slot
-	pausing, blocked                 *state.Slot
-	pulling                          *state.Pull
-	unready, lost, unknown, tooLarge *state.Task
-	starved                          *state.Task
+	slots, complete                  int           // how many there are, and how many of them have nothing wrong
+	unplaced, failing                []*state.Slot // without an agent; with tasks that keep failing
+	pausing, blocked                 *state.Slot   // in a back-off; waiting after a blocked launch
+	pulling                          *state.Pull   // the download of an update's image
+	unready, lost, unknown, tooLarge *state.Task   // tasks in these states
+	starved                          *state.Task   // a task that is starved
 }
 
 func (f *findings) incomplete() bool { return f.complete < f.slots }
