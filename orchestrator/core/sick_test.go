@@ -19,8 +19,8 @@ type health struct {
 	forgetful  bool // it has no condition afterwards, as if it had recovered at once
 	conditions []*condition.Condition
 
-	isShort  bool // it is healthy, but blocks the launches that would exceed maxTasks
-	maxTasks int  // of those that run
+	isShort  bool // it is healthy, but blocks the launches that would exceed its capacity
+	capacity int  // of those that run
 }
 
 // These verbs make agents sick.
@@ -52,7 +52,7 @@ func init() {
 			w.listAgents()
 		},
 		"short": func(w *world, args []string) {
-			w.machine(args[0]).health = health{isShort: true, maxTasks: must(strconv.Atoi(append(args, "0")[1]))}
+			w.machine(args[0]).health = health{isShort: true, capacity: must(strconv.Atoi(append(args, "0")[1]))}
 		},
 		"attention": func(w *world, _ []string) {
 			for _, a := range w.core.BlockedLaunches() {
@@ -112,7 +112,7 @@ func agentFault(task string, m *machine) *v1.TaskStatus {
 func (w *world) failOnBrokenAgent(p *process) bool {
 	m := p.agent
 	running := slices.DeleteFunc(w.on(m), func(other *process) bool { return other.state != v1.TaskState_TASK_RUNNING })
-	if isFull := m.isShort && len(running) >= m.maxTasks; !m.broken && !isFull {
+	if isFull := m.isShort && len(running) >= m.capacity; !m.broken && !isFull {
 		return false
 	}
 	if m.broken && !m.forgetful {
