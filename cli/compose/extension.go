@@ -44,7 +44,7 @@ func (s *service) extension() {
 		err = json.Unmarshal(data, &x)
 	}
 	if mismatch := (*json.UnmarshalTypeError)(nil); errors.As(err, &mismatch) {
-		key := strings.TrimSuffix(extensionKey+"."+strings.TrimPrefix(mismatch.Field, "Job."), ".")
+		key := strings.TrimSuffix(extensionKey+"."+mismatch.Field, ".")
 		s.refuse(key, "must be %s; see docs/reference/compose.md", wantedType(mismatch.Type))
 	} else if err != nil {
 		s.refuse(extensionKey, "%s", explainValue(errs.Text(err)))

@@ -8,9 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"slices"
 	"strings"
-	"unicode"
 
 	"mezzo/api/limits/bounds"
 	"mezzo/internal/sorted"
@@ -65,12 +63,11 @@ func Decode(kind Kind, text []byte) (*Object, error) {
 
 // describeMismatch returns the error for a value of the wrong type, without the names of Go's types.
 func describeMismatch(e *json.UnmarshalTypeError) error {
-	path := slices.DeleteFunc(strings.Split(e.Field, "."), func(name string) bool { return name != "" && unicode.IsUpper(rune(name[0])) })
 	want := map[reflect.Kind]string{
 		reflect.String: "text in quotes", reflect.Bool: "true or false", reflect.Slice: "a list",
 		reflect.Map: "an object", reflect.Struct: "an object",
 	}[e.Type.Kind()]
-	return fmt.Errorf("%s: want %s; found: %s", strings.Join(path, "."), cmp.Or(want, "a whole number"), e.Value)
+	return fmt.Errorf("%s: want %s; found: %s", e.Field, cmp.Or(want, "a whole number"), e.Value)
 }
 
 // walker finds the fields of decoded JSON that a type lacks. Package json would name only the first, and without its path.

@@ -230,7 +230,7 @@ func (s *site) keepOut(driver kube) {
 		"spec.hostPID", "spec.containers[0].securityContext.privileged")
 	s.shop.must(404, "GET /apis/apps/v1/namespaces/shop/deployments", "", "deployments is not supported")
 	s.shop.must(422, "POST pods", pod("typo", "true", "", "", `"workinDir": "/",`), "did you mean workingDir?")
-	s.shop.must(400, "POST pods", pod("number", "true", "", "", `"workingDir": 1,`), "spec.containers.workingDir: want text in quotes")
+	s.shop.must(400, "POST pods", pod("number", "true", "", "", `"workingDir": 1,`), "spec.containers.0.workingDir: want text in quotes")
 	s.shop.must(200, "GET /api/v1/namespaces/shop", "", "Active")
 	s.lab.must(403, "GET /api/v1/namespaces/shop", "")
 	s.shop.must(200, "GET pods application/json;as=Table;v=v1;g=meta.k8s.io", "", `"1/1","Running"`)
