@@ -68,3 +68,21 @@ func TestSyncChangedVisitsFewContainers(t *testing.T) {
 		t.Errorf("1,000 launches took %d visits, and gave %d endpoints", visits, tracker.Len())
 	}
 }
+
+// BenchmarkEventDuringRemoval measures one event of an agent that drains 1,000 tasks.
+func BenchmarkEventDuringRemoval(b *testing.B) {
+	var tracker traffic.Tracker[string]
+	now := time.Unix(1e9, 0)
+	for i := range 1000 {
+		id := ids.ContainerID(fmt.Sprint(i))
+		local := view.Local{Address: routes.Addr(uint32(1 + i)), Ready: true}
+		tracker.SyncChanged(now, []ids.ContainerID{id}, func(id ids.ContainerID) []traffic.Endpoint {
+			return []traffic.Endpoint{{Owner: view.Owner{ID: string(id)}, Container: id, Local: local, Backend: true}}
+		})
+		tracker.Hold(now, traffic.Target{Container: id}, "TERM")
+	}
+	for b.Loop() {
+		tracker.Release(now)
+		tracker.NextWake()
+	}
+}

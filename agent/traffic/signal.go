@@ -26,12 +26,7 @@ type held[T any] struct {
 }
 
 func (t *Tracker[T]) covers(target Target) bool {
-	for _, e := range t.entries {
-		if target.includes(e) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.in(target.Container), target.includes)
 }
 
 // due returns when a signal may be sent, as far as is known now.
@@ -40,7 +35,7 @@ func (t *Tracker[T]) due(h held[T]) time.Time {
 		return h.since.Add(delay)
 	}
 	due, latest := h.since, h.since.Add(Patience+Drain)
-	for _, e := range t.entries {
+	for _, e := range t.in(h.target.Container) {
 		switch {
 		case !h.target.includes(e) || !e.Backend:
 		case e.Serves() || e.servesUntil.After(latest): // the next Sync will withdraw it
@@ -105,10 +100,8 @@ func (t *Tracker[T]) TargetOf(task view.Owner) (Target, bool) {
 		return Target{}, false
 	}
 	target := Target{Container: own.Container}
-	for _, e := range t.entries {
-		if e.Container == own.Container && e.Owner.Executor {
-			target.Task = task.ID
-		}
+	if slices.ContainsFunc(t.in(own.Container), func(e *entry) bool { return e.Owner.Executor }) {
+		target.Task = task.ID
 	}
 	return target, true
 }
