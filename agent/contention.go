@@ -27,7 +27,7 @@ func findContention(
 		samples[i] = contention.Sample{ID: p.id, Limits: p.c.Limits, Before: p.before, After: p.after}
 	}
 	machine := contention.Machine{
-		CPUs: float64(now.CPUs), UsedCPUs: float64(used) / 1000, MemBytes: float64(now.MemTotalBytes),
+		CPUs: float64(now.CPUs), UsedCPUs: float64(used) / 1000, MemBytes: float64(now.MemTotalBytes), Elapsed: now.Used.At.Sub(before.At),
 	}
 	return f.Find(samples, machine)
 }

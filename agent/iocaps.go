@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mezzo/agent/qos/iocap"
+	"mezzo/agent/qos/meter"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/readable"
@@ -84,20 +85,30 @@ func (g *ioGuard) add(s samples) map[ids.ContainerID]int64 {
 	return binding
 }
 
-// read returns the sample of one disk. It reads no file of a task that has made no request since the last round.
+// read returns the sample of one disk.
 func (g *ioGuard) read(d *guardedDisk, s samples) (iocap.Sample, error) {
 	load, err := disks.Host.Load(d.Name)
 	if err != nil {
 		return iocap.Sample{}, err
 	}
-	sample := iocap.Sample{
-		At: time.Now(), Disk: iocap.Counters{Bytes: load.Bytes, Calls: load.Calls, Waited: load.Waited}, Busy: load.Busy,
-		Tasks: make(map[string]iocap.Task, len(s.pool.reservations)),
+	sample := iocap.Sample{At: time.Now(), Disk: iocap.Counters{Bytes: load.Bytes, Calls: load.Calls, Waited: load.Waited}, Busy: load.Busy}
+	sample.Tasks = g.readTasks(d, s)
+	if io, waited, err := g.capper.MasterIO(d.Number); err == nil {
+		sample.Master = &iocap.Counters{Bytes: io.InBytes + io.OutBytes, Calls: io.Calls, Waited: waited}
 	}
-	calls := make(map[string]uint64, len(s.pool.reservations))
+	return sample, nil
+}
+
+// readTasks returns the tasks' use of one disk. It reads no file of a task that has made no request since the last round.
+func (g *ioGuard) readTasks(d *guardedDisk, s samples) map[string]iocap.Task {
+	tasks, calls := make(map[string]iocap.Task, len(s.pool.reservations)), make(map[string]uint64, len(s.pool.reservations))
 	for id, limits := range s.pool.reservations {
 		u, ok := s.containers[id]
 		if !ok || u.IOPressure == nil {
+			continue
+		}
+		// The policy must forget such a task, or it would take the waits and requests of many rounds for those of one.
+		if s.reused[id] == meter.Postponed && !d.capped[string(id)] {
 			continue
 		}
 		t, known := d.tasks[string(id)]
@@ -109,13 +120,10 @@ func (g *ioGuard) read(d *guardedDisk, s samples) (iocap.Sample, error) {
 			t.Bytes, t.Calls = io.InBytes+io.OutBytes, io.Calls
 		}
 		t.Waited, t.Weight, t.Unprotected = u.IOPressure.SomeTotal, limits.IOWeight(), limits.Revocable || u.IO.Limited
-		sample.Tasks[string(id)], calls[string(id)] = t, u.IO.Calls
+		tasks[string(id)], calls[string(id)] = t, u.IO.Calls
 	}
-	d.tasks, d.calls = sample.Tasks, calls
-	if io, waited, err := g.capper.MasterIO(d.Number); err == nil {
-		sample.Master = &iocap.Counters{Bytes: io.InBytes + io.OutBytes, Calls: io.Calls, Waited: waited}
-	}
-	return sample, nil
+	d.tasks, d.calls = tasks, calls
+	return tasks
 }
 
 // write makes caps the only caps of a disk. It repeats those that have not changed, because a resize overwrites them.

@@ -6,6 +6,7 @@ import (
 
 	"mezzo/agent/capacity"
 	"mezzo/agent/core"
+	"mezzo/agent/qos/meter"
 	"mezzo/agent/qos/revocable"
 	"mezzo/agent/runner"
 	"mezzo/api/mesos/ids"
@@ -70,10 +71,11 @@ func idleSample(before, after samples, containers map[ids.ContainerID]*runner.Co
 		if !hasBefore || !hasAfter {
 			continue
 		}
-		u := revocable.Usage{
-			CPUMilli: usedMilli(b, a), CPUWaits: fractionOfInterval(b, a, runner.CPUWaits(a)-runner.CPUWaits(b)),
-			MemBytes: int64(a.MemWorkingSetBytes),
+		u := revocable.Usage{CPUWaits: fractionOfInterval(b, a, runner.CPUWaits(a)-runner.CPUWaits(b)), MemBytes: int64(a.MemWorkingSetBytes)}
+		if before.reused[id] == meter.Postponed { // The earlier rounds have counted no CPU time, so this one counts all of it.
+			b.At = before.node.Used.At
 		}
+		u.CPUMilli = usedMilli(b, a)
 		if c := containers[id]; c != nil && c.Nested { // A standalone container belongs to no task.
 			s.Outside = s.Outside.Plus(revocable.Amount{CPUMilli: u.CPUMilli, MemBytes: u.MemBytes})
 		} else {

@@ -8,6 +8,7 @@ import (
 
 	"mezzo/agent/capacity"
 	"mezzo/agent/core"
+	"mezzo/agent/qos/meter"
 	"mezzo/agent/qos/revocable"
 	"mezzo/agent/runner"
 	"mezzo/api/mesos/ids"
@@ -75,5 +76,30 @@ func TestIdleSample(t *testing.T) {
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// TestPostponedSamplesKeepTheMean has a task that uses 8 milli-CPUs, and gets a whole sample only in every twentieth round.
+func TestPostponedSamplesKeepTheMean(t *testing.T) {
+	const rounds = 100
+	round := func(second int64) samples {
+		taken := second - second%20
+		s := samples{
+			node:       node.Sample{Used: isolator.Usage{At: time.Unix(second, 0)}},
+			containers: map[ids.ContainerID]isolator.Usage{"web": {At: time.Unix(taken, 0), CPU: time.Duration(taken) * 8 * time.Millisecond}},
+			pool:       &poolSample{reservations: map[ids.ContainerID]isolator.Limits{"web": {}}},
+		}
+		if taken != second {
+			s.reused = map[ids.ContainerID]meter.Reuse{"web": meter.Postponed}
+		}
+		return s
+	}
+	var sum int64
+	for second := range int64(rounds) {
+		s, _ := idleSample(round(second), round(second+1), nil)
+		sum += s.Tasks["web"].CPUMilli
+	}
+	if sum != 8*rounds {
+		t.Errorf("the estimator sees %v milli-CPUs on average, want 8", float64(sum)/rounds)
 	}
 }

@@ -55,6 +55,7 @@ type Sample struct {
 type Machine struct {
 	CPUs, UsedCPUs float64
 	MemBytes       float64
+	Elapsed        time.Duration // between its two measurements; those of a container may be further apart
 }
 
 // rates are the moving averages of one container.
@@ -113,11 +114,10 @@ func (f *Finder) Find(samples []Sample, m Machine) map[ids.ContainerID]*usage.Co
 // average moves the averages towards the samples, and forgets all other containers.
 func (f *Finder) average(samples []Sample, m Machine) {
 	next := make(map[ids.ContainerID]rates, len(samples))
-	step := 1.0 // how far an average moves towards the new value
 	for _, s := range samples {
 		r, elapsed := f.rates[s.ID], s.After.At.Sub(s.Before.At)
 		if elapsed > 0 {
-			step = min(1, float64(elapsed)/float64(window))
+			step := stepFor(elapsed)
 			moved := grown(s.Before.IO.InBytes, s.After.IO.InBytes) + grown(s.Before.IO.OutBytes, s.After.IO.OutBytes)
 			io := (moved + callBytes*grown(s.Before.IO.Calls, s.After.IO.Calls)) / elapsed.Seconds()
 			throttled := grown(s.Before.ThrottledPeriods, s.After.ThrottledPeriods) / max(grown(s.Before.Periods, s.After.Periods), 1)
@@ -128,8 +128,11 @@ func (f *Finder) average(samples []Sample, m Machine) {
 		next[s.ID] = r
 	}
 	f.rates = next
-	f.usedCPUs += step * (m.UsedCPUs - f.usedCPUs)
+	f.usedCPUs += stepFor(m.Elapsed) * (m.UsedCPUs - f.usedCPUs)
 }
+
+// stepFor returns how far an average moves towards a value that has lasted so long, from 0 to 1.
+func stepFor(elapsed time.Duration) float64 { return min(1, max(0, float64(elapsed)/float64(window))) }
 
 // claim is a container's position in the conflict over one resource.
 type claim struct {

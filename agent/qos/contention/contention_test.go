@@ -65,7 +65,7 @@ func TestFind(t *testing.T) {
 		{"memory", 0, []Sample{load("db", 1, holds(gib, 20)), cache}, "cache causes [MEMORY]; db waits for MEMORY"},
 		{"its own memory limit", 0, []Sample{full, cache}, ""},
 	} {
-		found := new(Finder).Find(tc.samples, Machine{CPUs: 4, UsedCPUs: tc.usedCPUs, MemBytes: 16 * gib})
+		found := new(Finder).Find(tc.samples, Machine{CPUs: 4, UsedCPUs: tc.usedCPUs, MemBytes: 16 * gib, Elapsed: window})
 		var got []string
 		for _, id := range sorted.Keys(found) {
 			if c := found[id]; c.Stalled != nil {
@@ -78,5 +78,15 @@ func TestFind(t *testing.T) {
 		if strings.Join(got, "; ") != tc.want {
 			t.Errorf("%s: got %q, want %q", tc.what, got, tc.want)
 		}
+	}
+}
+
+// TestLateSampleKeepsTheMachinesAverage has a machine that is busy for one second, beside a container whose last sample is old.
+func TestLateSampleKeepsTheMachinesAverage(t *testing.T) {
+	samples := []Sample{load("db", 1, computes(0.4, 30, 0)), load("encoder", 0.1, computes(2, 40, 0))}
+	var f Finder
+	f.Find(samples, Machine{CPUs: 4, UsedCPUs: 2.4, Elapsed: window})
+	if found := f.Find(samples, Machine{CPUs: 4, UsedCPUs: 4, Elapsed: time.Second}); len(found) > 0 {
+		t.Errorf("got %v, want no contention", found)
 	}
 }
