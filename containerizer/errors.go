@@ -135,8 +135,9 @@ func explainRuntime(err error, program string) error {
 // same steps also fail if the machine has run out of something.
 func refusesSpec(text string) bool {
 	_, cause, isCreate := strings.Cut(strings.ToLower(text), "oci runtime create failed")
-	isShortage := containsAny(cause, "no space left", "quota exceeded", "cannot allocate memory", "temporarily unavailable", "too many open")
+	isShortage := containsAny(cause, "no space left", "quota exceeded", "cannot allocate memory", "temporarily unavailable", "files in system")
 	return isCreate && !isShortage && containsAny(cause,
+		"too many open files",                                     // The runtime has only a few, so it has met the container's own limit.
 		"during container init", "oom-killed", "rlimit", "sysctl", // runc
 		"chdir", "mount `", "mkdir `", "/proc/sys/") // crun
 }

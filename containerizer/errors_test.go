@@ -15,6 +15,8 @@ func TestRuntimeRefusesSpec(t *testing.T) {
 	for text, want := range map[string]bool{
 		runc + `error mounting "/x" to rootfs at "/bin": not a directory`:                          true,
 		runc + "unable to join session keyring: unable to create session key: disk quota exceeded": false,
+		runc + "open /proc/self/fd: too many open files in system":                                 false,
+		"runc create failed: error closing exec fds: open /proc/self/fd: too many open files":      true,
 		"chdir: Not a directory": true,
 		"exit status 1":          false,
 	} {

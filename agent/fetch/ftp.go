@@ -13,6 +13,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/internal/liveness"
+	"mezzo/internal/liveness/transfer"
 )
 
 // maxReplyBytes limits the total size of a server's replies on the control connection, because the
@@ -118,6 +119,8 @@ func ftpError(err error) error {
 	switch closed, isClosed := errors.AsType[closedError](err); {
 	case isClosed:
 		return closed
+	case transfer.OfError(err) == nil: // such as a mistyped host name
+		return fmt.Errorf("%w: %w", err, errs.Invalid)
 	case errors.As(err, &netErr) || errors.Is(err, io.EOF):
 		return fmt.Errorf("%w: %w", err, errs.Unavailable)
 	case !errors.As(err, &reply):

@@ -263,3 +263,10 @@ func TestFTP(t *testing.T) {
 		t.Errorf("cancelled: %v", err)
 	}
 }
+
+// TestFTPUnknownHost checks that a mistyped host name is the task's own error, for which no launch waits.
+func TestFTPUnknownHost(t *testing.T) {
+	if err := ftpError(&net.OpError{Op: "dial", Err: &net.DNSError{IsNotFound: true}}); !errors.Is(err, errs.Invalid) {
+		t.Errorf("got %v, want errs.Invalid", err)
+	}
+}
