@@ -133,7 +133,10 @@ func (g ranks) restart(restarts int) {
 	a.Shown.Retried, a.Shown.Started = restarts, time.Time{}
 	for _, o := range g.all {
 		r := o.edit()
-		r.Shown.Retried, r.Entry.Expires = restarts, time.Time{}
+		r.Shown.Retried = restarts
+		if a.Wait == nil { // A gang whose launches are blocked has not started yet.
+			r.Entry.Expires = time.Time{}
+		}
 		o.waitAgain(g.Gang.Cause)
 		o.publish()
 	}

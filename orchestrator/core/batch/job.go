@@ -9,6 +9,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
+	"mezzo/api/readable"
 	"mezzo/orchestrator/core/effect"
 	"mezzo/orchestrator/core/gang"
 	"mezzo/orchestrator/core/onexit"
@@ -246,7 +247,11 @@ func (o *job) dropIfHopeless() bool {
 	}
 	o.queue.await(o) // A prerequisite may have ended, and been retried, before this job could look.
 	if at := r.Entry.Expires; !at.IsZero() && o.DueOrRequeue(at) {
-		return drop(api.ReasonExpired, fmt.Sprintf("it has not started within %v", at.Sub(r.Shown.Submitted).Round(time.Millisecond)))
+		why := fmt.Sprintf("it has not started within %v", at.Sub(r.Shown.Submitted).Round(time.Millisecond))
+		if w := o.slot().LaunchWait(); w != nil {
+			why = readable.Cut(why+"; "+w.Why, state.MaxLongMessageBytes)
+		}
+		return drop(api.ReasonExpired, why)
 	}
 	return false
 }
