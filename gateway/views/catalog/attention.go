@@ -378,11 +378,11 @@ type groupKey struct {
 }
 
 // addTasks adds the problems of tasks that are not solved, and returns their groups. How a one-off job ends, and that it uses all of
-// its CPU limit, concerns only its submitter, who finds it in the queue.
+// its CPU limit, concerns only its submitter, who finds it in the queue. A blocked launch is no failure, but part of a wait.
 func (all findings) addTasks(c *Catalog, vis *Visibility, services serviceIndex) map[groupKey]group {
 	groups := map[groupKey]group{}
 	for _, t := range c.troubled {
-		if t.oneOff && t.isEnded || !vis.seesAccount(t.account) {
+		if t.oneOff && t.isEnded || t.wasBlocked() || !vis.seesAccount(t.account) {
 			continue
 		}
 		solved, well := services.judge(t)

@@ -150,6 +150,9 @@ func prefer(ref string, tasks []*task, wantsActive bool) []*task {
 			launched = append(launched, t)
 		}
 	}
+	ended = slices.DeleteFunc(ended, func(t *task) bool { // A job waits again under the ID of its blocked launch.
+		return t.wasBlocked() && slices.ContainsFunc(waits, func(w *task) bool { return w.src.ID == t.src.ID && w.framework == t.framework })
+	})
 	switch {
 	case len(launched) > 0:
 		return launched

@@ -138,6 +138,11 @@ func (t *task) isTroubled(now time.Time) bool {
 	return t.unhealthy || t.shim != "" || t.isStalled() || t.live && (t.used.throttled >= throttledShare || t.lostProcess(now))
 }
 
+// wasBlocked reports whether the task has ended before its program began, and the orchestrator launches it again for free.
+func (t *task) wasBlocked() bool {
+	return t.isEnded && t.framework.isBuiltIn() && labels.ReasonOf(t.src.Latest()).IsBlockedLaunch()
+}
+
 // isJob reports whether the task belongs to a one-off job or a project's job, and will end by itself.
 func (t *task) isJob() bool {
 	own := t.src.Info.GetLabels()
