@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mezzo/api/mezzo/services"
+	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
 	"mezzo/client"
 	"mezzo/internal/pause"
@@ -191,6 +192,8 @@ func (a *arrayLogs) read(ctx context.Context, l logPrinter, p part, mu *sync.Mut
 		return err
 	case err == nil, ctx.Err() != nil, p.earlier && errors.Is(err, resolve.ErrUnknown):
 		return nil
+	case p.earlier && !a.previous && errors.As(err, new(neverStartedError)):
+		return nil
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -265,6 +268,8 @@ func (a *arrayLogs) follow(ctx context.Context, elements []services.OneOff, pend
 	warn := sync.OnceFunc(func() {
 		a.op.Progress("following %d tasks; the output of the others comes later, or with `mezzo logs -f %s.INDEX`", maxLogReplicas, a.whole.ID)
 	})
+	waiter := a.op.NewWaiter(a.whole.Team)
+	defer waiter.Close()
 	for over := !a.whole.Ended.IsZero(); ; {
 		var ended, deferred []part
 		for _, p := range pending {
@@ -306,7 +311,7 @@ func (a *arrayLogs) follow(ctx context.Context, elements []services.OneOff, pend
 			}
 		}
 		var err error
-		if elements, over, err = a.poll(ctx); err != nil {
+		if elements, over, err = a.awaitChange(ctx, waiter); err != nil {
 			return cmp.Or(context.Cause(ctx), err)
 		}
 		pending = markEnded(deferred, elements, over)
@@ -316,11 +321,12 @@ func (a *arrayLogs) follow(ctx context.Context, elements []services.OneOff, pend
 	}
 }
 
-// poll pauses, and then returns the elements. over is set if all of them have ended. It outlasts an outage of the masters.
-func (a *arrayLogs) poll(ctx context.Context) (elements []services.OneOff, over bool, err error) {
+// awaitChange returns the elements when they may have changed. over is set if all of them have ended. It outlasts an outage of the masters.
+func (a *arrayLogs) awaitChange(ctx context.Context, waiter *cmdutil.Waiter) (elements []services.OneOff, over bool, err error) {
 	for {
 		// A long list costs the leader more, so it is read less often.
-		if err := pause.For(ctx, time.Second+min(time.Duration(a.whole.Array.Count)*time.Millisecond, 10*time.Second)); err != nil {
+		rest := min(time.Duration(a.whole.Array.Count)*time.Millisecond, 10*time.Second)
+		if err := cmp.Or(pause.For(ctx, rest), waiter.Wait(ctx)); err != nil {
 			return nil, false, err
 		}
 		now, err := a.op.Services().OneOff(ctx, "", a.whole.ID) // first, so that the list is at least as new

@@ -9,6 +9,7 @@ import (
 	"math"
 	"net/url"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -145,7 +146,9 @@ func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, prev
 	}
 	t, err := resolve.AwaitTaskOrService(ctx, op, found, ref, true /* includeEnded */)
 	if waiting := (*resolve.WaitingError)(nil); follow && errors.As(err, &waiting) {
-		t, err = resolve.AwaitStart(ctx, op, waiting.Task.ID)
+		t, err = resolve.AwaitStart(ctx, op, waiting.Task)
+	} else if follow && err == nil && resolve.MayStartLater(ctx, op, &t.Task) {
+		t, err = resolve.AwaitStart(ctx, op, &t.Task)
 	} else if (previous || !begin.IsZero()) && errors.As(err, &waiting) { // Only its name matters.
 		t, err = &resolve.KnownTask{TaskDetail: views.TaskDetail{Task: *waiting.Task}}, nil
 	}
@@ -169,6 +172,10 @@ func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, prev
 		shown, err = l.tasksSince(ctx, &t.Task, begin)
 	default:
 		return l.print(ctx, t, follow)
+	}
+	if len(shown) > 1 { // A launch that has failed has no output, and only the last one explains an empty result.
+		last := shown[len(shown)-1]
+		shown = append(slices.DeleteFunc(shown[:len(shown)-1], func(t views.Task) bool { return resolve.NeverStarted(&t) }), last)
 	}
 	var incomplete []error
 	for i := 0; err == nil && i < len(shown); i++ {
@@ -352,10 +359,17 @@ func (e incompleteError) Error() string {
 
 // neverStarted returns the error that explains an empty log, or nil if the task has started.
 func neverStarted(t *resolve.KnownTask) error {
-	if t.Reason != "container_launch_failed" {
+	if !resolve.NeverStarted(&t.Task) {
 		return nil
 	}
-	return fmt.Errorf("task %s has no output, because it never started: %s", t.ID, output.OneLine(t.Message))
+	return neverStartedError{t.ID, t.Message}
+}
+
+// neverStartedError means that a task has no output, because its launch has failed. That is no error if a later task has replaced it.
+type neverStartedError struct{ task, why string }
+
+func (e neverStartedError) Error() string {
+	return fmt.Sprintf("task %s has no output, because it never started: %s", e.task, output.OneLine(e.why))
 }
 
 // logOf returns the log of a task on a registered agent.
@@ -384,20 +398,25 @@ func (l *logPrinter) read(ctx context.Context, log *sandbox.Log, t *resolve.Know
 	resolve.FollowAgent(log, l.op, t.Agent, l.op.Progress)
 	ended := make(chan struct{})
 	var awaitErr error // set before ended is closed
-	running, agentSaysEnded := context.WithCancel(ctx)
-	defer agentSaysEnded()
-	log.Ended = agentSaysEnded
-	go func() { // an error also stops following
-		defer close(ended)
-		goOn := func(*resolve.KnownTask) error { return nil }
-		_, awaitErr = resolve.AwaitEnd(running, l.op, t, goOn)
-		if awaitErr != nil && running.Err() != nil { // ask the leader at once, instead of after the pause between two polls
-			_, awaitErr = resolve.AwaitEnd(ctx, l.op, t, goOn)
+	// The leader is asked only once the agent has reported the end, or fails to answer.
+	askLeader := sync.OnceFunc(func() {
+		go func() { // an error also stops following
+			defer close(ended)
+			_, awaitErr = resolve.AwaitEnd(ctx, l.op, t, func(*resolve.KnownTask) error { return nil })
+		}()
+	})
+	afterAttempt := log.AfterAttempt
+	log.Ended = askLeader
+	log.AfterAttempt = func(ctx context.Context, err error) {
+		if err != nil {
+			askLeader()
 		}
-	}()
+		afterAttempt(ctx, err)
+	}
 	if err := log.Follow(ctx, ended); err != nil {
 		return err
 	}
+	askLeader()
 	<-ended
 	return awaitErr
 }

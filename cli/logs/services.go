@@ -19,7 +19,6 @@ import (
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
 	"mezzo/client"
-	"mezzo/internal/pause"
 )
 
 // maxLogReplicas limits the tasks whose output `mezzo logs -f` merges. Following a task costs requests to its agent
@@ -144,7 +143,9 @@ func (l *logPrinter) printReplicas(ctx context.Context, list []resolve.Replica, 
 	for _, r := range list {
 		if len(list) > 1 || asJSON || l.timestamps {
 			l.noLabels = l.noLabels || len(list) == 1
-			results = append(results, l.printLabelled(ctx, r, width, &mu, asJSON, false /* follow */))
+			if err := l.printLabelled(ctx, r, width, &mu, asJSON, false /* follow */); !isReplacedLaunch(err, r, list) {
+				results = append(results, err)
+			}
 			continue
 		}
 		l.stdout = l.d.Stdout
@@ -156,6 +157,13 @@ func (l *logPrinter) printReplicas(ctx context.Context, list []resolve.Replica, 
 		return err
 	}
 	return summarize(results)
+}
+
+// isReplacedLaunch reports whether err says that the task r never started, and list has a later task of the same replica.
+func isReplacedLaunch(err error, r resolve.Replica, list []resolve.Replica) bool {
+	return errors.As(err, new(neverStartedError)) && slices.ContainsFunc(list, func(o resolve.Replica) bool {
+		return o.Label == r.Label && (o.Ended.IsZero() || o.Ended.After(r.Ended))
+	})
 }
 
 // mergedOutput is what the followers of one command share.
@@ -200,6 +208,8 @@ func (l *logPrinter) followService(ctx context.Context, s resolve.Selection, out
 			return err
 		}
 	}
+	waiter := l.op.NewWaiter(s.Project.Team)
+	defer waiter.Close()
 	for {
 		for _, r := range list {
 			if _, seen := out.seen.LoadOrStore(r.ID, true); seen {
@@ -228,8 +238,8 @@ func (l *logPrinter) followService(ctx context.Context, s resolve.Selection, out
 			out.seen.Store(r.ID, true)
 		}
 		tail = -1 // later tasks are printed from their beginning
-		if err := pause.For(ctx, time.Second); err != nil {
-			return context.Cause(ctx)
+		if err := waiter.Wait(ctx); err != nil {
+			return err
 		}
 		status, err := l.op.Services().StatusWith(ctx, s.Scope(), s.Slot, 0 /* all */)
 		if err == nil && len(status.Projects) > 0 {
@@ -245,7 +255,7 @@ func (l *logPrinter) followService(ctx context.Context, s resolve.Selection, out
 			return nil
 		}
 		now := resolve.Selection{Project: &status.Projects[0], Slot: s.Slot}
-		list = slices.Concat(now.Replicas(true /* previous */), now.Replicas(false /* previous */)) // a task may end between two polls
+		list = slices.Concat(now.Replicas(true /* previous */), now.Replicas(false /* previous */)) // a task may end between two reads
 	}
 }
 

@@ -9,7 +9,8 @@ type TeamUpdate struct {
 }
 
 // WatchRest returns the shortest time between two reported changes, for a watch of some age. So a busy team costs a waiting client
-// few reads, and delays the end of its wait by at most a tenth.
+// few reads, and delays the end of its wait by at most a tenth. The upper limit is the shortest back-off, so
+// that `mezzo logs -f` sees each task of a replica that keeps crashing.
 func WatchRest(age time.Duration) time.Duration {
-	return min(max(age/10, 25*time.Millisecond), 2*time.Second)
+	return min(max(age/10, 25*time.Millisecond), time.Second)
 }

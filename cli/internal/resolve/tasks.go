@@ -18,6 +18,7 @@ import (
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/pause"
@@ -208,9 +209,31 @@ func ActiveTasks(ctx context.Context, op *cmdutil.Operator, kind, id string, lim
 	return cmdutil.ReadList[views.Task](ctx, op, "tasks", url.Values{kind: {id}, "state": {views.LaunchedStates}, "sort": {"started"}}, limit)
 }
 
-// AwaitStart waits until a waiting task has reached its agent or has ended. It outlasts an outage of the masters.
-func AwaitStart(ctx context.Context, op *cmdutil.Operator, id string) (*KnownTask, error) {
-	op.Progress("waiting for task %s to start; `mezzo ps` says why it waits", output.OneLine(id))
+// NeverStarted reports whether a task has ended because its agent could not start it.
+func NeverStarted(t *views.Task) bool { return t.Reason == "container_launch_failed" }
+
+// MayStartLater reports whether t belongs to a one-off job whose program has not begun yet. If a launch is blocked, the job starts
+// again under the same task ID, maybe on another agent.
+func MayStartLater(ctx context.Context, op *cmdutil.Operator, t *views.Task) bool {
+	if !t.OneOff || !NeverStarted(t) && t.State != views.TaskDropped {
+		return t.OneOff && (t.State == views.TaskStaging || t.State == views.TaskStarting)
+	}
+	id, _ := services.JobOf(t.ID)
+	job, err := op.Services().OneOff(ctx, t.Team, id)
+	if err != nil {
+		return client.IsTransient(err)
+	}
+	return job.Ended.IsZero() && services.TaskOf(job.ID, job.Retried) == t.ID
+}
+
+// AwaitStart waits until a waiting task has reached its agent or has ended. For a one-off job, it also waits while MayStartLater holds.
+// It outlasts an outage of the masters.
+func AwaitStart(ctx context.Context, op *cmdutil.Operator, t *views.Task) (*KnownTask, error) {
+	op.Progress("waiting for task %s to start; `mezzo ps` says why it waits", output.OneLine(t.ID))
+	id := t.FullID()
+	if t.State == views.TaskWaiting { // The master has no row for an element that waits, so only its job's ID finds it.
+		id = t.ID
+	}
 	var waiter *cmdutil.Waiter
 	for {
 		var l *views.Lookup
@@ -220,7 +243,7 @@ func AwaitStart(ctx context.Context, op *cmdutil.Operator, id string) (*KnownTas
 		}); err != nil {
 			return nil, err
 		}
-		if l.Task == nil || l.Task.State != views.TaskWaiting && l.Task.State != views.TaskStaging {
+		if l.Task == nil || l.Task.State != views.TaskWaiting && l.Task.State != views.TaskStaging && !MayStartLater(ctx, op, &l.Task.Task) {
 			return AwaitTaskOrService(ctx, op, l, id, true /* includeEnded */)
 		}
 		if waiter == nil {
