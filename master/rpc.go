@@ -59,11 +59,7 @@ func (m *Master) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if isGRPC(r) {
-		// Only a POST needs the access check, because gRPC answers other methods with 405. If the check
-		// fails, admit has already set the error response.
-		if r.Method != http.MethodPost || newRPCGuard(m.deps).admit(w, r) {
-			m.grpc.ServeHTTP(w, r)
-		}
+		m.grpc.ServeHTTP(w, r)
 		return
 	}
 	m.supervisedAPI.ServeHTTP(w, r)

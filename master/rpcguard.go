@@ -54,22 +54,15 @@ func (d *Deps) RequiresMachineCerts() bool {
 	return d.Channel.TLS != nil && !d.AllowUncertifiedMachines
 }
 
-// tap is the grpc.InTapHandle hook. It checks calls on connections that gRPC serves directly.
+// withinLimits marks the context of a call that has passed the limits of stateCalls.
+type withinLimits struct{}
+
+// tap is the grpc.InTapHandle hook. It checks each call, whether gRPC or net/http serves its connection.
 func (g rpcGuard) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
-	if isStateCall(info.FullMethodName) { // it would bypass the limits of stateCalls
+	if isStateCall(info.FullMethodName) && ctx.Value(withinLimits{}) == nil {
 		return ctx, status.Error(codes.PermissionDenied, "this is the connection of an agent or a replica; open another one for variables")
 	}
 	return ctx, g.check(ctx, info.FullMethodName)
-}
-
-// admit checks a gRPC call on a connection that net/http serves, where tap does not run. If it
-// returns false, it has set the gRPC error in the response headers.
-func (g rpcGuard) admit(w http.ResponseWriter, r *http.Request) bool {
-	err := g.check(r.Context(), r.URL.Path)
-	if err != nil {
-		refuseRPC(w, err)
-	}
-	return err == nil
 }
 
 // withTokens returns the context of r with the metadata that gRPC would make of its header Authorization.
@@ -106,7 +99,7 @@ func (g rpcGuard) check(ctx context.Context, method string) error {
 func machineOf(ctx context.Context) authority.Machine {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
-		return channel.From(ctx).Machine // called from admit, before net/http hands the call to gRPC
+		return authority.Machine{}
 	}
 	// Package channel stores the certificate's identity in the connection's remote address. For
 	// agents, admission control wraps that address in a ticket.

@@ -87,22 +87,23 @@ func TestUncertifiedCallersRejectedEarly(t *testing.T) {
 	defer func() { cancel(); <-ended }()
 	// Claim to be each kind of client in turn (preface.Mark). Open a stream but send no message: a
 	// server that waited for one would not respond.
-	for kind, method := range map[preface.Kind]string{
-		preface.Agent: link.AgentLink_Attach_FullMethodName, preface.Replica: replica.Replica_Status_FullMethodName,
-		preface.Other: "/" + replica.State_ServiceDesc.ServiceName + "/" + replica.State_ServiceDesc.Methods[0].MethodName,
-	} {
+	for _, kind := range []preface.Kind{preface.Agent, preface.Replica, preface.Other} {
 		conn, err := grpc.NewClient(m.Addr(), preface.Mark(kind), grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, method)
-		if err == nil {
-			err = s.RecvMsg(&replica.StatusReply{})
+		for _, method := range []string{
+			link.AgentLink_Attach_FullMethodName, replica.Replica_Status_FullMethodName, replica.State_Fetch_FullMethodName,
+		} {
+			s, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, method)
+			if err == nil {
+				err = s.RecvMsg(&replica.StatusReply{})
+			}
+			if status.Code(err) != codes.PermissionDenied {
+				t.Errorf("%v calls %s: got %v, want PermissionDenied", kind, method, err)
+			}
 		}
 		_ = conn.Close()
-		if status.Code(err) != codes.PermissionDenied {
-			t.Errorf("%s: got %v, want PermissionDenied", method, err)
-		}
 	}
 	m.admitter.mu.Lock()
 	defer m.admitter.mu.Unlock()

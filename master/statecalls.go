@@ -122,7 +122,7 @@ func (s *stateCalls) serve(w http.ResponseWriter, r *http.Request) error {
 		return status.FromContextError(err).Err()
 	}
 	defer leave()
-	read := r.WithContext(r.Context())
+	read := r.WithContext(context.WithValue(r.Context(), withinLimits{}, true))
 	read.Body = io.NopCloser(io.MultiReader(bytes.NewReader(head[:]), bytes.NewReader(message)))
 	s.next.ServeHTTP(w, read)
 	return nil
