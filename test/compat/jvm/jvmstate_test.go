@@ -27,7 +27,8 @@ func TestJavaState(t *testing.T) {
 			run := func(args ...string) string {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
-				cmd := exec.CommandContext(ctx, "java", append([]string{"-Xmx100m", "-cp", classes + ":" + classpath, "States"}, args...)...)
+				jvm := []string{"-Xmx100m", "--enable-native-access=ALL-UNNAMED", "-cp", classes + ":" + classpath, "States"}
+				cmd := exec.CommandContext(ctx, "java", append(jvm, args...)...)
 				cmd.Env = append(os.Environ(), "MESOS_NATIVE_JAVA_LIBRARY="+native.Libmesos(t), "LIBPROCESS_IP=127.0.0.1", "MESOS_QUIET=1")
 				out, err := cmd.CombinedOutput()
 				if err != nil {
