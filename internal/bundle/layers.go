@@ -1,16 +1,18 @@
 package bundle
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"io"
 	"maps"
+	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/opencontainers/go-digest"
+	"golang.org/x/sync/errgroup"
 )
 
 // Layer is a tar archive with a part of a directory's files, and with their modification times.
@@ -33,8 +35,7 @@ const minLayerBytes = 256 << 10
 //
 // Errors: errs.Exhausted if a layer exceeds the limits of a bundle; those of the file system.
 func (a *Archive) Layers(limit int) ([]*Layer, error) {
-	names := slices.Collect(maps.Keys(a.entries))
-	slices.SortFunc(names, compareAsWalked)
+	names := slices.SortedFunc(maps.Keys(a.entries), compareAsWalked)
 	c := cutter{ends: make([]int64, len(names)+1), ranks: make([]uint64, len(names))}
 	for i, name := range names {
 		const headerBytes = 3 * 512 // a time with nanoseconds needs a PAX header
@@ -48,16 +49,20 @@ func (a *Archive) Layers(limit int) ([]*Layer, error) {
 		starts = c.cut(0, len(names), size)
 	}
 	var layers []*Layer
+	var hashing errgroup.Group
+	hashing.SetLimit(runtime.GOMAXPROCS(0))
 	for i, end := range append(starts[1:], len(names)) {
 		l := &Layer{from: a, names: names[starts[i]:end]}
-		var err error
-		if l.Digest, l.Size, err = digestOf(l.Write); err == nil {
-			err = checkLimits(len(l.names), l.Size)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("pack %s: %w", a.Source, err)
-		}
 		layers = append(layers, l)
+		hashing.Go(func() (err error) {
+			if l.Digest, l.Size, err = digestOf(l.Write); err != nil {
+				return err
+			}
+			return checkLimits(len(l.names), l.Size)
+		})
+	}
+	if err := hashing.Wait(); err != nil {
+		return nil, fmt.Errorf("pack %s: %w", a.Source, err)
 	}
 	return layers, nil
 }
@@ -65,7 +70,18 @@ func (a *Archive) Layers(limit int) ([]*Layer, error) {
 // compareAsWalked orders paths so that the content of a directory follows it directly: "a", "a/b", "a.txt". Unpack would otherwise
 // return to a directory after it has set the directory's time.
 func compareAsWalked(a, b string) int {
-	return strings.Compare(strings.ReplaceAll(a, "/", "\x00"), strings.ReplaceAll(b, "/", "\x00"))
+	for i := range min(len(a), len(b)) {
+		switch {
+		case a[i] == b[i]:
+		case a[i] == '/':
+			return -1
+		case b[i] == '/':
+			return 1
+		default:
+			return cmp.Compare(a[i], b[i])
+		}
+	}
+	return cmp.Compare(len(a), len(b))
 }
 
 // cutter divides a sorted list of entries. It chooses each cut by a hash of the names, so the cuts stay where they are if files

@@ -17,6 +17,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/opencontainers/go-digest"
@@ -246,7 +247,7 @@ func (e entry) write(tw *tar.Writer, name string, withTime bool) error {
 	}
 	var content io.Reader = bytes.NewReader(e.content)
 	if e.source != "" {
-		f, err := os.Open(e.source)
+		f, err := os.OpenFile(e.source, os.O_RDONLY|syscall.O_NONBLOCK, 0) // package os would set and clear that flag with four system calls
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"syscall"
 
 	"mezzo/internal/tenantfs/tarball"
 )
@@ -41,7 +42,7 @@ const maxTextBytes = 256 << 10
 
 // InspectFile is Inspect for a file of this machine.
 func InspectFile(file, name string, size int64) Finding {
-	f, err := os.Open(file)
+	f, err := os.OpenFile(file, os.O_RDONLY|syscall.O_NONBLOCK, 0) // package os would set and clear that flag with four system calls
 	if err != nil {
 		return Inspect(name, size, strings.NewReader(""))
 	}
@@ -62,8 +63,9 @@ func Inspect(name string, size int64, content io.Reader) Finding {
 		text = text[:n]
 		content = bytes.NewReader(text)
 	}
-	r := bufio.NewReaderSize(content, headBytes)
-	plain := decompressed(tarball.FormatOf(r), text)
+	r := bufio.NewReaderSize(content, int(min(size, headBytes)))
+	format := tarball.FormatOf(r)
+	plain := decompressed(format, text)
 	f := Finding{Path: name, Keys: keysIn(plain)}
 	if f.What = ownText(name, plain); f.What != "" {
 		f.Kind = Own
@@ -79,7 +81,7 @@ func Inspect(name string, size int64, content io.Reader) Finding {
 	switch {
 	case isEncryptedArchive(r, size):
 		f.Kind, f.What, f.Path = LikelyOwn, "probably an encrypted backup", name
-	case isBackup(r):
+	case isBackup(format, r):
 		f.Kind, f.What, f.Path = Own, "a backup", name
 	}
 	return f

@@ -38,8 +38,8 @@ func OwnDirectory(has func(name string) bool) string {
 const backupMarker = "mezzo-backup"
 
 // isBackup reports whether r is an unencrypted backup, which may be compressed.
-func isBackup(r *bufio.Reader) bool {
-	content, err := tarball.FormatOf(r).Decompress(r)
+func isBackup(format tarball.Format, r io.Reader) bool {
+	content, err := format.Decompress(r)
 	if err != nil {
 		return false
 	}
@@ -56,8 +56,11 @@ func isEncryptedArchive(r *bufio.Reader, size int64) bool {
 	const macLine, nonce, chunk, tag, block = "\n--- ", 16, 64 << 10, 16, 512
 	const macBytes = 43 + 1 // in base64, and the end of the line
 	head, _ := r.Peek(headBytes)
+	if !bytes.HasPrefix(head, []byte("age-encryption.org/v1\n")) {
+		return false
+	}
 	end := bytes.Index(head, []byte(macLine))
-	if !bytes.HasPrefix(head, []byte("age-encryption.org/v1\n")) || end < 0 {
+	if end < 0 {
 		return false
 	}
 	payload := size - int64(end+len(macLine)+macBytes+nonce)
