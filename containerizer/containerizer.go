@@ -135,6 +135,8 @@ type Deps struct {
 	NewWritable func(sandbox, dir string) error
 	// AdmitBundle decides whether the disk has room for uploaded files. It may be nil.
 	AdmitBundle bundles.Admit
+	// AdmitMoved does the same for the copies of the uploaded directories that a task has renamed. It may be nil.
+	AdmitMoved input.Admit
 }
 
 // Containerizer runs containers. See the package comment for the order of calls.
@@ -227,7 +229,7 @@ func newContainerizer(cfg Config, d Deps, e engine) *Containerizer {
 	c.protected = &protected.Finder{Paths: cfg.ProtectedPaths, UIDs: cfg.ProtectedUIDs, Memory: filepath.Join(cfg.StateDir, "masters.json")}
 	c.networks.store = tasknet.New(cfg.networksDir(), d.Networks, c.log)
 	c.bundles = bundleStore{bundles.New(filepath.Join(cfg.StateDir, bundlesDir), d.Uploads, d.AdmitBundle), c.seeding}
-	c.inputs = &input.Store{Dir: filepath.Join(cfg.StateDir, inputsDir)}
+	c.inputs = &input.Store{Dir: filepath.Join(cfg.StateDir, inputsDir), Admit: d.AdmitMoved}
 	c.caches = cache.Open(filepath.Join(cfg.StateDir, cachesDir), bootID())
 	if c.writable == nil {
 		c.writable = func(string, string) error { return nil }

@@ -51,7 +51,7 @@ func (c *Containerizer) addDirectory(ctx context.Context, s *Spec, acct account,
 	if err != nil {
 		return fmt.Errorf("the uploaded directory: %w", err)
 	}
-	u := input.Upload{Layers: dir.Layers, Sandbox: s.Sandbox, UID: acct.UID, GID: acct.GID}
+	u := input.Upload{Layers: dir.Layers, Owner: s.Principal, Sandbox: s.Sandbox, UID: acct.UID, GID: acct.GID}
 	if !needsCopy(s, dir, u) {
 		if mounted, err := c.replaceSandbox(ctx, s, u, &opened[opened.sandboxIndex()]); err != nil {
 			return fmt.Errorf("mount the uploaded directory: %w", err)

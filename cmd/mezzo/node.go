@@ -282,6 +282,9 @@ func (m *machine) newContainerizer(
 		AdmitBundle: func(ctx context.Context, owner string, written tenantfs.Use) error {
 			return manager().Check(ctx, disk.Request{Principal: owner, Purpose: space.ForBundle, Written: space.Use(written)})
 		},
+		AdmitMoved: func(container, owner string, need tenantfs.Use) (func(), error) {
+			return manager().AdmitResults(ids.ContainerID(container), owner, need)
+		},
 	})
 }
 

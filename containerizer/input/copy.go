@@ -68,6 +68,31 @@ func (m merged) sub(name string) (sub merged, _ error) {
 	return sub, nil
 }
 
+// each calls visit for each name, with the first layer that has it.
+func (m merged) each(visit func(layer *tenantfs.Dir, name string, st *unix.Stat_t) error) error {
+	seen := map[string]bool{}
+	for _, layer := range m {
+		names, _, err := layer.Names(maxNameBytes)
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			if seen[name] {
+				continue
+			}
+			seen[name] = true
+			st, err := layer.Stat(name)
+			if err == nil {
+				err = visit(layer, name, &st)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // Has reports whether the upload has a name at its top.
 func (u Upload) Has(name string) bool {
 	return slices.ContainsFunc(u.Layers, func(layer string) bool {
@@ -101,12 +126,11 @@ func (u Upload) Copy(ctx context.Context, container string) error {
 	if err := u.makeWay(ctx); err != nil {
 		return err
 	}
-	return u.copyDir(ctx, ".", ".", ".copy-"+container)
+	return u.withDirs(".", ".", u.newCopier(ctx, ".copy-"+container).copyAll)
 }
 
-// copyDir copies what a directory of the sandbox lacks of an uploaded directory. Both paths are relative to the top. Each file gets
-// the name temp until it is complete.
-func (u Upload) copyDir(ctx context.Context, from, to, temp string) error {
+// withDirs opens an uploaded directory and a directory of the sandbox for use. Both paths are relative to the top.
+func (u Upload) withDirs(from, to string, use func(from merged, to *tenantfs.Dir) error) error {
 	source, err := u.open(from)
 	if err != nil {
 		return err
@@ -125,16 +149,64 @@ func (u Upload) copyDir(ctx context.Context, from, to, temp string) error {
 		return err
 	}
 	defer target.Close()
-	c := copier{Upload: u, ctx: ctx, temp: temp, buf: make([]byte, bufferBytes)}
-	return c.copyAll(source, target)
+	return use(source, target)
 }
 
-// copier is the state of one copyDir.
+// withSubdirs is like withDirs for a subdirectory of both from and to. It does nothing if the task has replaced that subdirectory.
+// If to is nil, use gets nil too.
+func withSubdirs(from merged, to *tenantfs.Dir, name string, use func(from merged, to *tenantfs.Dir) error) (err error) {
+	var target *tenantfs.Dir
+	if to != nil {
+		if shows, err := showsUpload(to, name); !shows || err != nil {
+			return err
+		}
+		if target, err = to.Sub(name); err != nil {
+			return err
+		}
+		defer target.Close()
+	}
+	source, err := from.sub(name)
+	if err != nil {
+		return err
+	}
+	defer source.close()
+	return use(source, target)
+}
+
+// lack is the disk space that a copier would need.
+type lack tenantfs.Use
+
+// add adds what the directory to lacks. to is nil if the directory itself is missing.
+func (l *lack) add(from merged, to *tenantfs.Dir) error {
+	return from.each(func(_ *tenantfs.Dir, name string, st *unix.Stat_t) error {
+		parent := to
+		if parent != nil {
+			if _, err := parent.Stat(name); errors.Is(err, fs.ErrNotExist) {
+				parent = nil
+			}
+		}
+		if parent == nil {
+			const blockBytes = 4096
+			l.Bytes += (st.Size + blockBytes - 1) / blockBytes * blockBytes
+			l.Files++
+		}
+		if st.Mode&unix.S_IFMT != unix.S_IFDIR {
+			return nil
+		}
+		return withSubdirs(from, parent, name, l.add)
+	})
+}
+
+// copier copies uploaded files into the sandbox.
 type copier struct {
 	Upload
 	ctx  context.Context
-	temp string
+	temp string // the name of each file until it is complete
 	buf  []byte
+}
+
+func (u Upload) newCopier(ctx context.Context, temp string) *copier {
+	return &copier{Upload: u, ctx: ctx, temp: temp, buf: make([]byte, bufferBytes)}
 }
 
 // copyAll copies what the directory to lacks, and keeps its modification time.
@@ -143,51 +215,20 @@ func (c *copier) copyAll(from merged, to *tenantfs.Dir) error {
 	if err := errors.Join(err, to.Remove(c.temp)); err != nil {
 		return err
 	}
-	seen := map[string]bool{}
-	for _, layer := range from {
-		names, _, err := layer.Names(maxNameBytes)
-		if err != nil {
+	err = from.each(func(layer *tenantfs.Dir, name string, st *unix.Stat_t) error {
+		_, err := to.Stat(name)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = c.create(layer, to, name, st)
+		}
+		if err := errors.Join(err, c.ctx.Err()); err != nil || st.Mode&unix.S_IFMT != unix.S_IFDIR {
 			return err
 		}
-		for _, name := range names {
-			if seen[name] {
-				continue
-			}
-			seen[name] = true
-			if err := c.copyEntry(from, layer, to, name); err != nil {
-				return err
-			}
-		}
+		return withSubdirs(from, to, name, c.copyAll)
+	})
+	if err != nil {
+		return err
 	}
 	return to.SetModified(".", before.Mtim.Nano())
-}
-
-// copyEntry copies a name of layer, which is one of from, with all that is below it.
-func (c *copier) copyEntry(from merged, layer, to *tenantfs.Dir, name string) error {
-	st, err := layer.Stat(name)
-	if err := errors.Join(err, c.ctx.Err()); err != nil {
-		return err
-	}
-	if _, err = to.Stat(name); errors.Is(err, fs.ErrNotExist) {
-		err = c.create(layer, to, name, &st)
-	}
-	if err != nil || st.Mode&unix.S_IFMT != unix.S_IFDIR {
-		return err
-	}
-	if shows, err := showsUpload(to, name); !shows || err != nil {
-		return err
-	}
-	source, err := from.sub(name)
-	if err != nil {
-		return err
-	}
-	defer source.close()
-	target, err := to.Sub(name)
-	if err != nil {
-		return err
-	}
-	defer target.Close()
-	return c.copyAll(source, target)
 }
 
 // create copies a file, a symlink or an empty directory that st describes.

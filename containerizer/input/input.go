@@ -29,6 +29,7 @@ import (
 // Upload is an uploaded directory, and the container that gets it.
 type Upload struct {
 	Layers   []string // the paths of its unpacked layers; the first hides the others. They must stay until Remove.
+	Owner    string   // the principal that has uploaded it
 	Sandbox  string   // its path on the host
 	UID, GID uint32   // the container's user, who owns the files
 }
@@ -40,13 +41,17 @@ type record struct {
 	SeenAt string // the overlay's path in the container
 }
 
+// Admit sets disk space aside for the files that Settle copies, until the call of release. It fails if they don't fit.
+type Admit func(container, owner string, need tenantfs.Use) (release func(), err error)
+
 // Store keeps the overlays of an agent's containers. It is safe for concurrent use.
 //
 // The last unmount of an overlay writes out the whole file system below it, with the data of all other tasks. That must not delay
 // the end of a task. So the Store keeps each overlay open, and closes those of removed containers together, in the background.
 // The mount option "volatile" would avoid the write, but would also turn the task's own fsync into a lie.
 type Store struct {
-	Dir string // no task can reach it
+	Dir   string // no task can reach it
+	Admit Admit  // may be nil
 
 	mu    sync.Mutex
 	open  map[string]*os.File // the roots of the overlays that this process has mounted, by container
@@ -144,7 +149,7 @@ func (s *Store) Refresh(container string, pid uint32) error {
 // files in the directories that the task has renamed, and removes the marks of removed files. It does nothing if the container had no
 // overlay. If Settle is interrupted, call it again.
 //
-// Errors: those of the file system; the sandbox may then lack files.
+// Errors: those of Admit and of the file system; the sandbox may then lack files.
 func (s *Store) Settle(container string) error {
 	sandbox, err := os.Readlink(s.path(container, "sandbox"))
 	if isMissing(err) {
@@ -155,7 +160,7 @@ func (s *Store) Settle(container string) error {
 	rec, err := s.read(container)
 	if rec != nil && err == nil {
 		// Without the whiteouts, a second copy would bring removed files back. So the record goes before them.
-		if err = rec.copyMoved(".moved-" + container); err == nil {
+		if err = s.copyMoved(container, rec.Upload); err == nil {
 			err = os.Remove(s.path(container, "record"))
 		}
 	}
@@ -168,7 +173,7 @@ func (s *Store) Settle(container string) error {
 	return os.Remove(s.path(container, "sandbox"))
 }
 
-// Remove forgets a container.
+// Remove forgets a container. If Settle has failed, the sandbox stays incomplete, but loses the marks of removed files.
 func (s *Store) Remove(container string) error {
 	s.mu.Lock()
 	root := s.open[container]
@@ -178,6 +183,9 @@ func (s *Store) Remove(container string) error {
 	if root != nil {
 		err = forgetNames(int(root.Fd())) // or the overlay would keep the disk space of the files that the agent removes
 		s.closeLater(root)
+	}
+	if os.Remove(s.path(container, "record")) == nil {
+		err = errors.Join(err, s.Settle(container))
 	}
 	return errors.Join(err, tenantfs.RemoveAll(filepath.Join(s.Dir, container)))
 }

@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mezzo/api/errs"
+	"mezzo/internal/tenantfs"
 	"mezzo/internal/testenv"
 )
 
@@ -167,6 +169,24 @@ func TestSettleOnFullDisk(t *testing.T) {
 	free()
 	check(t, k.store.Settle("c"))
 	if got := sh(t, k.Sandbox, list+"; cat out/e/c"); got != "out out/e out/e/c stdout c" {
+		t.Errorf("got %q", got)
+	}
+}
+
+// TestSettleAsksForSpace checks that nothing is copied without admission, and that the sandbox still ends as an ordinary directory.
+func TestSettleAsksForSpace(t *testing.T) {
+	k := start(t, openDir(t), ":")
+	sh(t, k.view, "mv d out; rm out/b", user)
+	var asked tenantfs.Use
+	k.store.Admit = func(_, _ string, need tenantfs.Use) (func(), error) {
+		asked = need
+		return nil, errs.Exhausted
+	}
+	if err := k.store.Settle("c"); !errors.Is(err, errs.Exhausted) || asked.Files != 2 || asked.Bytes < 4096 {
+		t.Errorf("got %v after a request for %+v, want a refusal of e and e/c", err, asked)
+	}
+	check(t, k.store.Remove("c"))
+	if got := sh(t, k.Sandbox, list); got != "out stdout" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -38,22 +38,38 @@ func showsUpload(parent *tenantfs.Dir, name string) (bool, error) {
 	return true, nil
 }
 
-// copyMoved copies the uploaded files that the task has seen at another path than their own. temp is as for copyDir.
-func (u Upload) copyMoved(temp string) error {
+// copyMoved copies the uploaded files that a container has seen at another path than their own.
+func (s *Store) copyMoved(container string, u Upload) error {
 	origins, err := findMoved(u.Sandbox)
 	if err != nil {
 		return err
 	}
-	copied := map[string]bool{} // An overlay shows each directory once. This bounds the copies, whatever else has changed the sandbox.
+	targets := map[string]string{} // An overlay shows each directory once. This bounds the copies, whatever else has changed the sandbox.
 	for _, to := range slices.Sorted(maps.Keys(origins)) {
-		if from := origins[to]; from != to && !copied[from] {
-			copied[from] = true
-			if err := u.copyDir(context.Background(), from, to, temp); err != nil {
+		if from := origins[to]; from != to && targets[from] == "" {
+			targets[from] = to
+		}
+	}
+	forEach := func(use func(from merged, to *tenantfs.Dir) error) error {
+		for from, to := range targets {
+			if err := u.withDirs(from, to, use); err != nil {
 				return err
 			}
 		}
+		return nil
 	}
-	return nil
+	var need lack
+	if err := forEach(need.add); err != nil || need.Files == 0 {
+		return err
+	}
+	if s.Admit != nil {
+		release, err := s.Admit(container, u.Owner, tenantfs.Use(need))
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
+	return forEach(u.newCopier(context.Background(), ".moved-"+container).copyAll)
 }
 
 // findMoved maps the path of each directory that the task has renamed to its path in the upload.

@@ -14,6 +14,7 @@ import (
 	"mezzo/agent/qos/disk/space"
 	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
+	"mezzo/api/mesos/ids"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/readable"
 	"mezzo/internal/diskspace"
@@ -105,6 +106,24 @@ func (m *Manager) AdmitImage(ctx context.Context, principal string, need tenantf
 		grants = append(grants, grant)
 	}
 	return release, nil
+}
+
+// AdmitResults sets space aside for files that the agent is about to add to the sandbox of a container that has ended. To freeze the
+// container would not stop that work. The unused part of the container's own reservation counts first.
+//
+// Errors: as for Admit.
+func (m *Manager) AdmitResults(id ids.ContainerID, principal string, need tenantfs.Use) (release func(), err error) {
+	rest := space.Use(need)
+	for _, t := range *m.targets.Load() {
+		if t.Container == id {
+			unused := limitOf(t.ReservedBytes).Minus(space.Use(m.Status().Containers[id].Used))
+			rest = rest.Minus(unused.Max(space.Use{})).Max(space.Use{})
+		}
+	}
+	if rest == (space.Use{}) {
+		return func() {}, nil
+	}
+	return m.reserve(context.Background(), Request{Principal: principal, Purpose: space.ForBundle, Need: rest})
 }
 
 // Unreserved measures the disk of a directory, and counts what tasks have reserved as used. Garbage is collected by this figure.

@@ -13,6 +13,7 @@ import (
 
 	"mezzo/agent/qos/disk/space"
 	"mezzo/api/errs"
+	"mezzo/api/mesos/ids"
 	"mezzo/internal/diskspace"
 	"mezzo/internal/tenantfs"
 	"mezzo/internal/testenv"
@@ -55,6 +56,24 @@ func TestAdmitOpensNoFileOfTenant(t *testing.T) {
 
 func pull(principal string, bytes int64) Request {
 	return Request{Principal: principal, Purpose: space.ForImage, Need: space.Use{Bytes: bytes}}
+}
+
+// TestResultsUseOnlyTheirOwnReservation covers the copy of an uploaded directory that a task has renamed.
+func TestResultsUseOnlyTheirOwnReservation(t *testing.T) {
+	m, _ := start(t, testenv.SmallDisk(t, 64), Target{ReservedBytes: 36 * mib}, nil)
+	testenv.Until(t, "the reservation is pledged", func() bool { return m.Status().PromisedBytes > 0 })
+	for _, c := range []struct {
+		id    ids.ContainerID
+		bytes int64
+		want  error
+	}{{"other", 5 * mib, nil}, {"other", 30 * mib, errs.Exhausted}, {"c", 40 * mib, nil}, {"c", 70 * mib, errs.Exhausted}} {
+		release, err := m.AdmitResults(c.id, "", tenantfs.Use{Bytes: c.bytes, Files: 1})
+		if !errors.Is(err, c.want) {
+			t.Errorf("%d MiB for %s: got %v, want %v", c.bytes/mib, c.id, err, c.want)
+		} else if err == nil {
+			release()
+		}
+	}
 }
 
 // TestReservationsAreNotAdmitted checks that the agent's own work stays out of a reservation, although df shows that as free.
