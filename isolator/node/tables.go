@@ -33,6 +33,8 @@ func WidenTables(proc string) error {
 		raise(filepath.Join(proc, "sys/fs/file-max"), sample.MemTotalBytes/192),
 		// Each request of a context for asynchronous I/O takes 64 bytes of its task's memory (linux fs/aio.c).
 		raise(filepath.Join(proc, "sys/fs/aio-max-nr"), sample.MemTotalBytes/64),
+		// All tasks of a team count as one user, who by default has 128 instances. Their events count as the task's memory.
+		raise(filepath.Join(proc, "sys/fs/inotify/max_user_instances"), 16384),
 		// This is the most that the kernel accepts. Each container can have only a few hundred terminals.
 		raise(filepath.Join(proc, "sys/kernel/pty/max"), 1<<20),
 	)
