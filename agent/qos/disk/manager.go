@@ -270,7 +270,12 @@ func (m *Manager) Run(ctx context.Context) {
 		case request := <-m.quotas.requests:
 			request()
 		case found := <-m.measured:
+			isAwaited := m.awaits(found.container)
 			m.record(ctx, found)
+			if !isAwaited { // A step visits all containers, so routine results share the next one.
+				m.startMeasurements(ctx, time.Now(), m.room)
+				continue
+			}
 		}
 		wait := m.step(ctx)
 		if wait == slowestPace {

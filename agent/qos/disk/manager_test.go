@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -329,4 +330,43 @@ func TestLayerIsFoundOnce(t *testing.T) {
 	if n := calls.Load(); n != 1 {
 		t.Errorf("the layer was looked up %d times, want once", n)
 	}
+}
+
+// TestManyContainersCostLittle runs 1,000 busy containers on a disk with room, and counts the work of five minutes.
+func TestManyContainersCostLittle(t *testing.T) {
+	const seconds, interval = 300, 15 * time.Second
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		var (
+			m        *Manager
+			mu       sync.Mutex
+			measured = map[ids.ContainerID]int{}
+			statuses = map[*Status]bool{} // each has cost a step
+		)
+		m = New(Config{Log: slog.New(slog.DiscardHandler), WorkDir: dir, Interval: interval,
+			FindLayer: func(_ context.Context, id ids.ContainerID) (string, error) {
+				mu.Lock()
+				defer mu.Unlock()
+				measured[id]++
+				statuses[m.Status()] = true
+				return "", nil
+			},
+		})
+		targets := make([]Target, 1000)
+		for i := range targets {
+			id := ids.ContainerID(strconv.Itoa(i))
+			targets[i] = Target{Container: id, Members: []Member{{Container: id}}, Dirs: []string{dir}}
+		}
+		targets[0].LimitBytes = 1 << 50
+		m.Set(targets)
+		ctx, cancel := context.WithTimeout(t.Context(), seconds*time.Second)
+		defer cancel()
+		m.Run(ctx)
+		if limited, other := measured["0"], measured["999"]; limited < 18 || other < 3 || other > 5 {
+			t.Errorf("measured the container with a limit %d times and another %d times, want about 20 and 4", limited, other)
+		}
+		if most := len(targets) + seconds; len(statuses) > most {
+			t.Errorf("published %d statuses, want at most %d", len(statuses), most)
+		}
+	})
 }

@@ -182,6 +182,19 @@ func (m *Manager) startMeasurements(ctx context.Context, now time.Time, room int
 	}
 }
 
+// awaits reports whether a decision or a caller of Hurry may be waiting for a target's next measurement.
+func (m *Manager) awaits(id ids.ContainerID) bool {
+	e, d := m.find(id), &m.decision
+	if e == nil || d.Short || m.layers.short || len(d.States)+len(d.OverShare) > 0 {
+		return true
+	}
+	return e.last.began.IsZero() || e.last.began.Before(d.MeasureAfter) || e.last.began.Before(m.hurriedAt)
+}
+
+// routinePerInterval bounds the routine measurements of targets without a limit, which take turns on an agent with more targets. The
+// policy asks for fresh measurements before it needs them.
+const routinePerInterval = 200
+
 // maxSkipped is the number of intervals after which even a target that has not run is measured, because others can write its files.
 const maxSkipped = 20
 
@@ -213,6 +226,9 @@ func (m *Manager) cpuTime(t Target) (sum time.Duration) {
 func (m *Manager) isDue(e *entry, now time.Time, room int64) bool {
 	cost, idle := e.last.ended.Sub(e.last.began), now.Sub(e.last.ended)
 	routine := max(m.cfg.Interval, 10*cost)
+	if e.LimitBytes == 0 {
+		routine = max(routine, m.cfg.Interval*time.Duration(len(m.entries))/routinePerInterval)
+	}
 	switch {
 	case e.last.began.IsZero() || idle >= max(maxSkipped*m.cfg.Interval, routine):
 		return true
