@@ -301,7 +301,7 @@ var helloRows = []row{
 	// The table does not bound the fields inside these, so that no task can get its agent refused. The master's packages
 	// workload and routing check them.
 	{checkedApart(maxReported), `link.v1.Hello.tasks link.v1.Hello.frameworks link.v1.Hello.executors link.v1.Hello.operations
-		routes.v1.Resume.locals routes.v1.Resume.versions routes.v1.Resume.services`},
+		routes.v1.Resume.locals routes.v1.Resume.versions routes.v1.Resume.services routes.v1.Resume.blocks`},
 }
 
 // parameters has the bounds of some parameters in URLs. All others have Address.
