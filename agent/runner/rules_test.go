@@ -418,7 +418,7 @@ func TestLaunchRetries(t *testing.T) {
 		b.pass(launchRetryTimeout - retryPause)
 		equal(b.t, "early failures", b.count("LaunchFailed"), 0)
 		b.pass(3 * retryPause)
-		equal(b.t, "the error", last[core.LaunchFailed](b).Err, errdefs.ErrUnavailable)
+		equal(b.t, "the error is the cause", errors.Is(last[core.LaunchFailed](b).Err, errdefs.ErrUnavailable), true)
 	})
 	onBench(t, "a stuck shim has no time limit", func(b *bench) {
 		down := []error{errdefs.ErrUnavailable}
@@ -704,7 +704,7 @@ func TestHooksShapeLaunch(t *testing.T) {
 		b.block("launch")
 		b.launch(core.Owner{})
 		cancel()
-		equal(b.t, "the error", last[core.LaunchFailed](b).Err, errs.Exhausted)
+		equal(b.t, "the error is the cause", errors.Is(last[core.LaunchFailed](b).Err, errs.Exhausted), true)
 	})
 }
 

@@ -53,7 +53,7 @@ func TestJSONLines(t *testing.T) {
 	}
 	object := func(line string) string { return `{"stream":"stdout","line":"` + line + "\"}\n" }
 	// A line that has reached maxLineBytes is printed at once, so "end" starts a new one.
-	want := object("one") + object("two<") + object("") + object(`\ufffd`+strings.Repeat("x", maxLineBytes)) + object("end")
+	want := object("one") + object("two<") + object("") + object("\ufffd"+strings.Repeat("x", maxLineBytes)) + object("end")
 	if got := b.String(); got != want {
 		t.Errorf("%d bytes, want %d: %.80q", len(got), len(want), got)
 	}

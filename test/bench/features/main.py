@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from features import Work
 
 
-def milliseconds(cluster: machine.Cluster, work: "Work", times: int) -> collections.Counter[str]:
+def milliseconds(cluster: machine.Cluster, work: Work, times: int) -> collections.Counter[str]:
     """Returns the CPU time of the cheapest of some runs, by process."""
     run = functools.partial(machine.sh, work) if isinstance(work, str) else work
     best = min((cluster.measure(run) for _ in range(times)), key=collections.Counter.total)
