@@ -92,7 +92,7 @@ func TestSharedPath(t *testing.T) {
 		s.member.Fails("mezzo up -f "+s.file("/shop", true), "mezzo acl allow shop use_host shared:/mnt/shop")
 		s.Mezzo("acl", "allow", "shop", "use_host", "shared:/mnt/shop", "shared:/mnt/shop/link")
 		run := "mezzo run --image " + s.Busybox() + " -v /mnt/%s:/data -- touch /data/x"
-		early := s.member.Spawn("exec " + fmt.Sprintf(run, "shop"))
+		early := s.member.SpawnMezzo(strings.Fields(fmt.Sprintf(run, "shop"))[1:]...)
 		s.Until("the job waits for its mount", func() bool { return strings.Contains(early.Output(), "nothing is mounted at /mnt") })
 		early.Signal(syscall.SIGINT)
 		early.Wait()
