@@ -73,7 +73,7 @@ func (p *Placer) couldBorrow(sl *state.Slot) bool {
 		if n.StatedSizesOnly {
 			needs = stated
 		}
-		return n.TakesTasks() && n.WouldLend(needs, p.store.Now) && !p.Check(sl, w, n).Rejects()
+		return n.TakesTasks() && n.WouldLend(needs, p.store.Now) && n.HasPlace(w.Size) && !p.Check(sl, w, n).Rejects()
 	})
 }
 
