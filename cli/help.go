@@ -117,6 +117,7 @@ func addHelp(root *cobra.Command) {
 	root.SetHelpFunc(func(c *cobra.Command, args []string) {
 		switch {
 		case c != root:
+			c.Flags().VisitAll(cmdutil.PlainSwitch)
 			commandHelp(c, args)
 		case *all:
 			printAllCommands(c.OutOrStdout(), root)

@@ -63,6 +63,13 @@ func SplitHelp(c *cobra.Command, common string, full FullHelp) {
 	})
 }
 
+// PlainSwitch makes the help show a flag without a value as `--detach`, where pflag would write `--detach[=true|false]`.
+func PlainSwitch(f *pflag.Flag) {
+	if f.Value.Type() == "bool" {
+		f.Value = struct{ pflag.Value }{f.Value} // hides the method IsBoolFlag
+	}
+}
+
 // printFlags prints a heading, and the flags of c that have these names.
 func printFlags(w io.Writer, c *cobra.Command, title string, names []string) {
 	list := pflag.NewFlagSet(title, pflag.ContinueOnError)
@@ -70,6 +77,7 @@ func printFlags(w io.Writer, c *cobra.Command, title string, names []string) {
 	for _, name := range names {
 		flag := *c.Flags().Lookup(name)
 		flag.Usage = strings.ReplaceAll(flag.Usage, "\n", " ")
+		PlainSwitch(&flag)
 		list.AddFlag(&flag)
 	}
 	fmt.Fprintf(w, "\n%s\n%s", title, list.FlagUsagesWrapped(helpColumns))
