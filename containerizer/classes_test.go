@@ -160,7 +160,7 @@ var fieldClasses = map[string]string{
 	"CheckInfo.Command":         "parts: command",
 	"CheckInfo.Http":            "contained: port path",
 	"CheckInfo.Tcp":             "contained: port",
-	"KillPolicy":                "parts: grace_period",
+	"KillPolicy":                "parts: grace_period contained: skip_drain",
 	"DurationInfo":              "contained: nanoseconds",
 	"TaskID":                    "contained: value",
 	"ExecutorID":                "contained: value",
