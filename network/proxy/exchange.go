@@ -71,7 +71,12 @@ func (x *exchange) forward() {
 	p := httputil.ReverseProxy{
 		Rewrite: x.rewrite, Transport: x, ModifyResponse: x.accept, ErrorHandler: x.fail, BufferPool: buffers{}, ErrorLog: silent,
 	}
-	p.ServeHTTP(x.w, x.in)
+	in := x.in
+	if in.ContentLength != 0 { // The reverse proxy would close the body, which waits for its rest, and so holds back the response.
+		in = in.WithContext(in.Context())
+		in.Body = io.NopCloser(in.Body)
+	}
+	p.ServeHTTP(x.w, in)
 }
 
 // rewrite prepares the backend's request. The reverse proxy has already removed the fields that the visitor names in Connection, so

@@ -102,10 +102,11 @@ func TestUnfinishedResponsesStayCharged(t *testing.T) {
 		testenv.Until(t, "the pings are charged", func() bool { return r.budget.charged() > 500_000 })
 	})
 	t.Run("an HTTP/1 body never arrives", func(t *testing.T) {
+		const fields = http.DefaultMaxHeaderValueCount - 2
 		r := newRig(t)
-		request := "POST / HTTP/1.1\nHost: shop.test\nContent-Length: 1\n" + strings.Repeat("a:\n", 10_000) + "\n"
+		request := "POST / HTTP/1.1\nHost: shop.test\nContent-Length: 1\n" + strings.Repeat("a:\n", fields) + "\n"
 		r.want(must(send(r.dial(ingress.Site{}), request)).Status, "308 Permanent Redirect")
-		if held := r.budget.charged(); held < 10_000*fieldCost {
+		if held := r.budget.charged(); held < fields*fieldCost {
 			t.Errorf("only %d bytes are charged", held)
 		}
 	})

@@ -476,7 +476,7 @@ func TestHeadersAreCharged(t *testing.T) {
 		fmt.Fprint(c, "HTTP/1.1 200 OK\r\n", fields)
 		_, _ = io.Copy(io.Discard, c)
 	}))
-	for whose, rest := range map[string]string{"visitor": fields, "backend": "\r\n"} {
+	for whose, rest := range map[string]string{"visitor": "a: " + strings.Repeat("a", 40_000), "backend": "\r\n"} {
 		c := r.dial(shop)
 		fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: shop.test\r\n", rest)
 		testenv.Until(t, "the header of the "+whose+" is charged", func() bool { return r.budget.charged() > 600_000 })
