@@ -5,6 +5,16 @@
 const { Scheduler, Mesos } = require("mesos-framework");
 const mesos = Mesos.getMesos();
 
+// The package takes each "data" event for one record, but Node.js 26 joins the chunks that arrive together, whatever the server.
+const { prototype: response } = require("node:http").IncomingMessage;
+const { emit } = response;
+response.emit = function (name, ...args) {
+    if (name !== "data") {
+        return emit.call(this, name, ...args);
+    }
+    return String(args[0]).split(/(?<=\})(?=\d+\n)/).map((record) => emit.call(this, name, record)).at(-1);
+};
+
 const wanted = 2;
 const finished = new Set();
 const scheduler = new Scheduler({
