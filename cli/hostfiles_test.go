@@ -56,12 +56,12 @@ func TestRunGroupFields(t *testing.T) {
 	// The key is the content of the file, and the value is a substring of the expected error.
 	for text, want := range map[string]string{
 		`{"tasks":[{"name":"a"},{"name":"web","image":"nginx"}]}`: `tasks[1] has no field "image"; write "container": {"type": "MESOS", "mesos": {"image":`,
-		`{"tasks":{"cpus":1}}`:                                                               `want a task group`,
-		`{"tasks":[{"cpus":1}]}`:                                                             `tasks[0] has no field "cpus"; write "resources"`,
-		`{"tasks":[{"comand":{}}]}`:                                                          `tasks[0] has no field "comand"; did you mean "command"?`,
-		`{"tasks":[{"container":{"mesos":{"image":{"name":"x"}}}}]}`:                         `tasks[0].container.mesos.image has no field "name"; valid fields are type, `,
-		`{"tasks":[{"resources":[{"name":"cpus"},{"value":1}]}]}`:                            `tasks[0].resources[1] has no field "value"`,
-		`{"task":[{"name":"a"}]}`:                                                            `the file has no field "task"; did you mean "tasks"?`,
+		`{"tasks":{"cpus":1}}`:                                       `want a task group`,
+		`{"tasks":[{"cpus":1}]}`:                                     `tasks[0] has no field "cpus"; write "resources"`,
+		`{"tasks":[{"comand":{}}]}`:                                  `tasks[0] has no field "comand"; did you mean "command"?`,
+		`{"tasks":[{"container":{"mesos":{"image":{"name":"x"}}}}]}`: `tasks[0].container.mesos.image has no field "name"; valid fields are type, `,
+		`{"tasks":[{"resources":[{"name":"cpus"},{"value":1}]}]}`:    `tasks[0].resources[1] has no field "value"`,
+		`{"task":[{"name":"a"}]}`:                                    `the file has no field "task"; did you mean "tasks"?`,
 		`{"tasks":[{"name":"a","limits":{"cpus":{"value":1}},"labels":{"label":[{}]}}]}`:     `tasks[0].labels has no field "label"; did you mean "labels"?`,
 		`{"tasks":[{"name":"a","command":{"environment":{"variables":{"key":"A"}}}}],"x":1}`: `tasks[0].command.environment.variables has no field "key"`,
 	} {

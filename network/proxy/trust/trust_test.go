@@ -14,10 +14,10 @@ func TestParse(t *testing.T) {
 		"": "",
 		"headers:10.1.2.3/8, proxy_protocol:10.0.0.5,headers:2001:db8::1": "headers:2001:db8::1/128,proxy_protocol:10.0.0.5/32,headers:10.0.0.0/8",
 
-		"10.0.0.5":                                    "say what the proxy sends",
-		"headers:lb.example.com":                      "want an IP address",
-		"headers:::ffff:10.0.0.1":                     "want an IP address",
-		"headers:0.0.0.0/0":                           "every visitor could forge",
+		"10.0.0.5":                "say what the proxy sends",
+		"headers:lb.example.com":  "want an IP address",
+		"headers:::ffff:10.0.0.1": "want an IP address",
+		"headers:0.0.0.0/0":       "every visitor could forge",
 		"headers:10.0.0.5,proxy_protocol:10.0.0.5/32": "both forms",
 	} {
 		list, err := trust.Parse(text)
