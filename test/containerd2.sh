@@ -3,7 +3,7 @@
 # run against both it and Debian's 1.6. Parts that mezzo does not use (CRI, other snapshotters)
 # are left out.
 set -eu
-version=v2.4.2
+version=v2.4.4
 dir=${XDG_CACHE_HOME:-$HOME/.cache}/mezzo/test/containerd-$version
 if [ ! -x "$dir/containerd" ]; then
 	echo "building containerd $version" >&2
