@@ -59,8 +59,11 @@ func AwaitRun(ctx context.Context, op *cmdutil.Operator, job services.Scope, fou
 	waiter := op.NewWaiter(job.Team)
 	defer waiter.Close()
 	for {
-		runs, err := op.Services().Runs(ctx, job)
-		if err != nil {
+		var runs *services.Runs
+		if err := op.Outlast(ctx, func() (err error) {
+			runs, err = op.Services().Runs(ctx, job)
+			return err
+		}); err != nil {
 			return services.Run{}, err
 		}
 		if number == 0 && len(runs.Runs) == 0 {
