@@ -38,7 +38,11 @@ func (c *cluster) setJobTasks(live string, ended ...string) {
 func TestFollowBlockedJob(t *testing.T) {
 	t.Parallel()
 	blocked := jobTask("job", "TASK_FAILED", 20, blockedStatus)
-	for name, first := range map[string][]string{"blocked": {"", blocked}, "starting": {jobTask("job", "TASK_STARTING", 30, `"message":""`)}} {
+	for name, first := range map[string][]string{
+		"blocked":  {"", blocked},
+		"starting": {jobTask("job", "TASK_STARTING", 30, `"message":""`)},
+		"unknown":  {jobTask("job", "TASK_UNKNOWN", 30, `"message":""`)},
+	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
 			c.queue.Jobs = []services.OneOff{{ID: "job", State: "starting", FrameworkID: filmFramework}}

@@ -215,16 +215,29 @@ func NeverStarted(t *views.Task) bool { return t.Reason == "container_launch_fai
 // MayStartLater reports whether t belongs to a one-off job whose program has not begun yet. If a launch is blocked, the job starts
 // again under the same task ID, maybe on another agent.
 func MayStartLater(ctx context.Context, op *cmdutil.Operator, t *views.Task) bool {
-	if !t.OneOff || !NeverStarted(t) && t.State != views.TaskDropped {
-		return t.OneOff && (t.State == views.TaskStaging || t.State == views.TaskStarting)
+	switch {
+	case !t.OneOff:
+		return false
+	case t.State == views.TaskStaging, t.State == views.TaskStarting:
+		return true
+	case t.State == views.TaskUnknown, t.State == views.TaskUnreachable: // as during a failover
+		return jobPasses(ctx, op, t, func(job *services.OneOff) bool { return job.Started.IsZero() })
 	}
+	return (NeverStarted(t) || t.State == views.TaskDropped) && jobPasses(ctx, op, t, anyJob)
+}
+
+// jobPasses reports whether the one-off job of t has not ended, still has the ID of t, and passes a test. It reports true if the leader
+// can't answer for now.
+func jobPasses(ctx context.Context, op *cmdutil.Operator, t *views.Task, test func(*services.OneOff) bool) bool {
 	id, _ := services.JobOf(t.ID)
 	job, err := op.Services().OneOff(ctx, t.Team, id)
 	if err != nil {
 		return client.IsTransient(err)
 	}
-	return job.Ended.IsZero() && services.TaskOf(job.ID, job.Retried) == t.ID
+	return job.Ended.IsZero() && services.TaskOf(job.ID, job.Retried) == t.ID && test(job)
 }
+
+func anyJob(*services.OneOff) bool { return true }
 
 // AwaitStart waits until a waiting task has reached its agent or has ended. For a one-off job, it also waits while MayStartLater holds.
 // It outlasts an outage of the masters.
@@ -234,7 +247,8 @@ func AwaitStart(ctx context.Context, op *cmdutil.Operator, t *views.Task) (*Know
 	if t.State == views.TaskWaiting { // The master has no row for an element that waits, so only its job's ID finds it.
 		id = t.ID
 	}
-	var waiter *cmdutil.Waiter
+	waiter := waiterFor(op, t)
+	defer waiter.Close()
 	for {
 		var l *views.Lookup
 		if err := op.Outlast(ctx, func() (err error) {
@@ -243,12 +257,10 @@ func AwaitStart(ctx context.Context, op *cmdutil.Operator, t *views.Task) (*Know
 		}); err != nil {
 			return nil, err
 		}
-		if l.Task == nil || l.Task.State != views.TaskWaiting && l.Task.State != views.TaskStaging && !MayStartLater(ctx, op, &l.Task.Task) {
+		switch now := l.Task; {
+		case now == nil && l.Total == 0 && t.OneOff && jobPasses(ctx, op, t, anyJob): // A new leader has forgotten the blocked launch.
+		case now == nil, now.State != views.TaskWaiting && now.State != views.TaskStaging && !MayStartLater(ctx, op, &now.Task):
 			return AwaitTaskOrService(ctx, op, l, id, true /* includeEnded */)
-		}
-		if waiter == nil {
-			waiter = waiterFor(op, &l.Task.Task)
-			defer waiter.Close()
 		}
 		if err := waiter.Wait(ctx); err != nil {
 			return nil, err
