@@ -223,8 +223,8 @@ exec %s "$@"`, called, b.dir, gate, cmp.Or(b.runtime.Path, b.runtime.Name))
 	if err := errors.Join(os.WriteFile(gate, nil, 0o600), <-launched); err != nil {
 		t.Fatal(err)
 	}
-	if left := mounts(); len(left) != 1 {
-		t.Errorf("the container has %d mounts after its start; want only its root", len(left))
+	if left := mounts(); len(left) > 0 {
+		t.Errorf("the host has %d mounts of the container after its start; want none", len(left))
 	}
 	if _, err := b.Wait(t.Context(), s.ID); err != nil {
 		t.Error(err)
