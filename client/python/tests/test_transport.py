@@ -89,6 +89,10 @@ class TransportTest(unittest.TestCase):
         self.master.log = list(chunks)
         return read_log(self.client.get_log("a", "f", "t", raw=True))
 
+    def test_raw_output_can_stay_exact(self) -> None:
+        self.master.log = [b'{"length":2}\n\xff\x00', b""]
+        self.assertEqual(list(self.client.get_log("a", "f", "t", raw=True, bytes=True)), [{"data": "/wA="}])
+
     def test_one_connection_serves_all(self) -> None:
         for _ in range(3):
             self.call("GET", "/read")

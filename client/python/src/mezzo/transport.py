@@ -77,7 +77,7 @@ class Transport:
     def lines(self, request: Request) -> Generator[Any, None, None]:
         """Yields the values of a stream. It raises Unavailable if the stream breaks.
 
-        With the parameter raw, the output of a log follows its event as bytes. The event then gets that output as its text.
+        With the parameter raw, the output of a log follows its event as bytes. The event then gets it as text or data, as usual.
         """
         silence = SILENCE_SECONDS if request.path in HEARTBEATS else None
         with self.open(request, silence) as response:
@@ -85,7 +85,11 @@ class Transport:
                 while line := response.readline(MAX_LINE_BYTES):
                     value = json.loads(line)
                     if request.query.get("raw") and "length" in value:
-                        value["text"] = _read_exactly(response, value.pop("length")).decode(errors="replace")
+                        output = _read_exactly(response, value.pop("length"))
+                        if request.query.get("bytes"):
+                            value["data"] = base64.b64encode(output).decode()
+                        else:
+                            value["text"] = output.decode(errors="replace")
                     yield value
             except (OSError, ValueError, http.client.HTTPException) as e:
                 raise Unavailable(f"the stream of {request.path} broke: {e}") from e
