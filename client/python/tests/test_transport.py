@@ -7,6 +7,7 @@ import subprocess
 import sys
 import threading
 import unittest
+import warnings
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from unittest import mock
@@ -109,7 +110,8 @@ class TransportTest(unittest.TestCase):
 
     def test_a_child_opens_its_own_connection(self) -> None:
         self.call("GET", "/parent")
-        child = os.fork()
+        with warnings.catch_warnings(action="ignore"):  # of a fork beside the master's threads
+            child = os.fork()
         if child == 0:
             try:
                 self.call("GET", "/child")

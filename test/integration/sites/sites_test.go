@@ -160,7 +160,7 @@ func TestOwnership(t *testing.T) {
 		v.await(t, "second")
 		shop.Fails(up(n, "other", "other", https(host, 1)), "shop/site has the host name")
 		admin.Fails("mezzo sites release "+host, "is in use")
-		shop.Succeeds(up(n, "shop/site", "third", "restart: always, deploy: {update_config: {monitor: 1s}}"))
+		shop.Succeeds(up(n, "shop/site", "third", "deploy: {update_config: {monitor: 1s}}"))
 		n.Until("the name is only reserved", func() bool { return strings.Contains(shop.Succeeds("mezzo sites"), "reserved until") })
 
 		release := nextStep(t, blog.Fails(up(n, "blog", "blog", https(host, 1)), "reserved for another team"))
