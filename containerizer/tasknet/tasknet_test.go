@@ -209,9 +209,12 @@ func TestUserNamespace(t *testing.T) {
 	if string(lowest) != "0\n" {
 		t.Errorf("the lowest unprivileged port is %q, %v; want 0", lowest, err)
 	}
-	users, before := ns.OpenUsers()
+	users, err := ns.OpenUsers()
+	if err != nil {
+		t.Fatal(err)
+	}
 	defer users.Close()
-	owner, _ := users.Stat() // nil after an error, which the last check reports
+	owner, before := users.Stat()
 	if own, _ := os.Stat("/proc/self/ns/user"); os.SameFile(owner, own) {
 		t.Error("the host's user namespace owns the network")
 	}

@@ -87,7 +87,7 @@ func TestOwnFiles(t *testing.T) {
 			t.Errorf("%s: got %+v", what, f)
 		}
 	}
-	recipient := must(age.GenerateX25519Identity()).Recipient()
+	recipient := must(age.GenerateHybridIdentity()).Recipient()
 	encrypt := func(w io.Writer) io.WriteCloser { return must(age.Encrypt(w, recipient)) }
 	secret, _ := password.Generate()
 	foreign := must(jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.MapClaims{"sub": "a", "exp": 1, "iss": "b"}).SignedString(key))

@@ -41,8 +41,9 @@ func (f *freeze) explain(err error) error {
 		return errNoFreezer
 	case volumes.LongPause:
 		return f.tooLong()
+	default:
+		return err
 	}
-	return err
 }
 
 // explainStaging gives one error for both ways in which a default snapshot can lack space on its own agent.

@@ -65,6 +65,7 @@ func (l *Lock) passphrase() (string, error) {
 // readers returns the keys that may decrypt a new file.
 func (l *Lock) readers() (all []crypt.Recipient, err error) {
 	if len(l.recipients) > 0 {
+		//nolint:staticcheck // Its successor refuses the X25519 keys that users have. This one accepts post-quantum keys too.
 		if all, err = crypt.ParseRecipients(strings.NewReader(strings.Join(l.recipients, "\n"))); err != nil {
 			return nil, fmt.Errorf("--recipient: want a public key as `age-keygen` prints it: %w", err)
 		}
