@@ -59,7 +59,7 @@ func (c *Containerizer) addDirectory(ctx context.Context, s *Spec, acct account,
 			return nil
 		}
 	}
-	if err := u.Copy(ctx, string(s.ID)); err != nil {
+	if err := c.inputs.Copy(ctx, string(s.ID), u); err != nil {
 		return fmt.Errorf("copy the uploaded directory into the sandbox: %w", err)
 	}
 	return nil
@@ -144,7 +144,7 @@ func bindTogether(dirs []string, target string, u *userMapping) (bound []string,
 func (c *Containerizer) settleDirectory(id ids.ContainerID) (isComplete bool) {
 	err := c.inputs.Settle(string(id))
 	if err != nil {
-		c.log.Warn("a sandbox may lack the uploaded files in directories that its task has renamed", "container_id", id, "err", err)
+		c.log.Warn("cannot separate a task's results from its uploaded files", "container_id", id, "err", err)
 	}
 	return err == nil
 }

@@ -47,7 +47,7 @@ func TestUploadedDirectory(t *testing.T) {
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := b.spec(t, script)
+			s := b.spec(t, `grep " $PWD overlay " /proc/mounts >&2; `+script)
 			s.User, s.WorkingDir = tt.user, containerizer.SandboxPath
 			b.upload(t, &s, "mkdir -p d sub/"+tt.subdir+"; echo f >d/f; echo old >changed; touch -d @1000000000 kept removed d/f")
 			if tt.edit != nil {
@@ -59,8 +59,8 @@ func TestUploadedDirectory(t *testing.T) {
 				t.Errorf("got %+v, %q and %q, want %q", end, stdout, stderr, want)
 			}
 			want := fmt.Sprintf("changed %s\nout/f %[1]s\n", uid)
-			if tt.wantCopy {
-				want = fmt.Sprintf("changed %s\nkept %[1]s\nout/f %[1]s\n", uid)
+			if isCopy := !strings.Contains(stderr, " overlay "); isCopy != tt.wantCopy {
+				t.Errorf("the task has a copy: %t; its mount is %q", isCopy, stderr)
 			}
 			if got := shellIn(t, s.Sandbox, `find . ! -type d ! -name '*std*' -printf '%P %U\n' | sort`); got != want {
 				t.Errorf("the sandbox has %q, want %q", got, want)

@@ -122,8 +122,8 @@ func (u Upload) makeWay(ctx context.Context) error {
 // files as in one.
 //
 // Errors: those of ctx and of the file system.
-func (u Upload) Copy(ctx context.Context, container string) error {
-	if err := u.makeWay(ctx); err != nil {
+func (s *Store) Copy(ctx context.Context, container string, u Upload) error {
+	if err := errors.Join(u.makeWay(ctx), s.write(container, record{Upload: u, IsCopy: true})); err != nil {
 		return err
 	}
 	return u.withDirs(".", ".", u.newCopier(ctx, ".copy-"+container).copyAll)

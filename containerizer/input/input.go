@@ -1,11 +1,12 @@
 // Package input gives a task its uploaded directory as an overlay: the unpacked layers are below, and the sandbox is the upper
 // directory. So the sandbox on the host has only what the task has written. See docs/design/jobs.md#a-copy-of-the-users-directory.
 //
-//	DIR/CONTAINER/record   describes the overlay, until Settle has copied what the task has moved
+//	DIR/CONTAINER/record   describes the upload, until Settle has copied what the task has moved
 //	DIR/CONTAINER/work     the overlay's work directory
 //	DIR/CONTAINER/sandbox  a symlink to the sandbox, until Settle has finished
 //
-// The calls for one container are Prepare, Mount, Add, Settle and Remove, in this order. Only Refresh and Device may overlap with others.
+// The calls for one container are Prepare, Mount, Add, Settle and Remove, in this order. Without an overlay, Copy replaces the first
+// three. Only Refresh and Device may overlap with others.
 package input
 
 import (
@@ -37,6 +38,7 @@ type Upload struct {
 // record is the content of the file "record".
 type record struct {
 	Upload
+	IsCopy bool   // the container has no overlay
 	Device uint64 // of the overlay
 	SeenAt string // the overlay's path in the container
 }
@@ -76,11 +78,7 @@ func (s *Store) Add(container string, u Upload, root *os.File, seenAt string) er
 	if err := unix.Fstat(int(root.Fd()), &st); err != nil {
 		return os.NewSyscallError("stat", err)
 	}
-	if err := os.Symlink(u.Sandbox, s.path(container, "sandbox")); err != nil {
-		return err
-	}
-	text, _ := json.Marshal(record{u, st.Dev, seenAt}) // It has nothing that JSON can't encode.
-	if err := atomicfile.Write(s.path(container, "record"), text, 0o600); err != nil {
+	if err := s.write(container, record{Upload: u, Device: st.Dev, SeenAt: seenAt}); err != nil {
 		return err
 	}
 	own, err := os.OpenFile(procPath(root), unix.O_PATH, 0)
@@ -94,6 +92,14 @@ func (s *Store) Add(container string, u Upload, root *os.File, seenAt string) er
 	}
 	s.open[container] = own
 	return nil
+}
+
+func (s *Store) write(container string, rec record) error {
+	if err := errors.Join(os.MkdirAll(s.path(container, ""), 0o700), os.Symlink(rec.Sandbox, s.path(container, "sandbox"))); err != nil {
+		return err
+	}
+	text, _ := json.Marshal(rec) // It has nothing that JSON can't encode.
+	return atomicfile.Write(s.path(container, "record"), text, 0o600)
 }
 
 // read returns the record of a container, or nil if it has none.
@@ -114,7 +120,7 @@ func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors
 // Device returns the device number that the files in a running container's overlay have, and whether it has an overlay.
 func (s *Store) Device(container string) (device uint64, ok bool) {
 	rec, err := s.read(container)
-	if rec == nil || err != nil {
+	if rec == nil || err != nil || rec.IsCopy {
 		return 0, false
 	}
 	return rec.Device, true
@@ -124,7 +130,7 @@ func (s *Store) Device(container string) (device uint64, ok bool) {
 // remembers the file behind each name. pid is a process of the container. Refresh does nothing if the container has no overlay.
 func (s *Store) Refresh(container string, pid uint32) error {
 	rec, err := s.read(container)
-	if rec == nil || err != nil {
+	if rec == nil || err != nil || rec.IsCopy {
 		return err
 	}
 	top, err := os.OpenFile(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH, 0)
@@ -146,10 +152,10 @@ func (s *Store) Refresh(container string, pid uint32) error {
 }
 
 // Settle turns the sandbox of a container that has ended into an ordinary directory with the task's results. It copies the uploaded
-// files in the directories that the task has renamed, and removes the marks of removed files. It does nothing if the container had no
-// overlay. If Settle is interrupted, call it again.
+// files in the directories that the task has renamed, and removes the marks of removed files. After Copy, it removes the unchanged
+// files instead. It does nothing if the container had no upload. If Settle is interrupted, call it again.
 //
-// Errors: those of Admit and of the file system; the sandbox may then lack files.
+// Errors: those of Admit and of the file system; the sandbox may then lack files, or have unchanged ones.
 func (s *Store) Settle(container string) error {
 	sandbox, err := os.Readlink(s.path(container, "sandbox"))
 	if isMissing(err) {
@@ -159,8 +165,13 @@ func (s *Store) Settle(container string) error {
 	}
 	rec, err := s.read(container)
 	if rec != nil && err == nil {
+		if rec.IsCopy {
+			err = rec.withDirs(".", ".", rec.removeUnchanged)
+		} else {
+			err = s.copyMoved(container, rec.Upload)
+		}
 		// Without the whiteouts, a second copy would bring removed files back. So the record goes before them.
-		if err = s.copyMoved(container, rec.Upload); err == nil {
+		if err == nil {
 			err = os.Remove(s.path(container, "record"))
 		}
 	}

@@ -1,6 +1,7 @@
 package input
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -96,7 +97,7 @@ const fetched = `mkdir ../outside empty; ln -s ../outside d; echo part >large; e
 
 func TestCopy(t *testing.T) {
 	u := newUpload(t, t.TempDir(), fetched, syscall.Credential{Uid: uint32(os.Getuid()), Gid: uint32(os.Getgid())})
-	check(t, u.Copy(t.Context(), "c"))
+	check(t, (&Store{Dir: t.TempDir()}).Copy(t.Context(), "c", u))
 	const script = `cat a d/b d/e/c link empty/kept stdout; cmp large ../2/large; ls ../outside; date -r d/e/c +%S.%1N; date -r d +%Y`
 	if got, want := sh(t, u.Sandbox, script), "a b c a kept log 06.7 2001"; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -110,6 +111,8 @@ func TestTask(t *testing.T) {
 	testenv.NeedProgram(t, "perl")
 	dir := testenv.SmallDisk(t, 64)                                                 // each unmount syncs the file system
 	const rename = `mv() { perl -e 'rename $ARGV[0], $ARGV[1] or die $!' "$@"; }; ` // the program mv would copy after an error
+	// A copy keeps no trace of a file that has returned to its name.
+	afterRoundTrip := map[string]string{`mv a x; mv x a; chmod +x d/b`: "d d/b stdout", `mv d out; mv out d`: "stdout"}
 	for script, want := range map[string]string{
 		`cat a d/b link large; cp a copy`:          "copy stdout",
 		`echo a >a`:                                "a stdout",
@@ -130,7 +133,8 @@ func TestTask(t *testing.T) {
 			check(t, os.Mkdir(dir+"/t", 0o755))
 			t.Cleanup(func() { check(t, os.RemoveAll(dir+"/t")) })
 			k, plain := start(t, dir+"/t", ":"), newUpload(t, openDir(t), ":", user)
-			check(t, plain.Copy(t.Context(), "c"))
+			copies := &Store{Dir: t.TempDir()}
+			check(t, copies.Copy(t.Context(), "c", plain))
 			inOverlay, inCopy := sh(t, k.view, rename+script+";"+describe, user), sh(t, plain.Sandbox, rename+script+";"+describe, user)
 			if inOverlay != inCopy {
 				t.Errorf("the overlay has\n%s\nbut a copy has\n%s", inOverlay, inCopy)
@@ -145,6 +149,10 @@ func TestTask(t *testing.T) {
 			results := `for f in ` + want + `; do stat -c '%n %A %u:%g' $f; find $f -maxdepth 0 -mtime +1 -printf '%T@ '; cat $f 2>&1 || :; done`
 			if got, seen := sh(t, k.Sandbox, results), sh(t, plain.Sandbox, results); got != seen {
 				t.Errorf("the results are\n%s\nbut the task has seen\n%s", got, seen)
+			}
+			check(t, copies.Settle("c"))
+			if got := sh(t, plain.Sandbox, list); got != cmp.Or(afterRoundTrip[script], want) {
+				t.Errorf("the results of a copy are %q", got)
 			}
 		})
 	}
