@@ -82,6 +82,7 @@ func newConditions(l *loop, d Deps) *conditions {
 		// An operator who gives executors more than the usual minute has a machine on which programs start slowly.
 		timeout := max(trialTimeout, l.cfg.ExecutorRegistrationTimeout*3/4)
 		c.trial = &health.Check{Name: "the launch", Test: d.TryLaunch, Timeout: timeout, Retry: trialRetry, Rest: trialRest}
+		c.trial.Successes = func() uint64 { return l.runner.Launched() } // the loop gets its runner later
 	}
 	if path, every := l.cfg.HealthCheckProgram, l.cfg.HealthCheckInterval; path != "" {
 		rest := min(programRest, every/2)

@@ -15,6 +15,9 @@ type Check struct {
 	Name    string                          // begins the error of a timeout
 	Test    func(ctx context.Context) error // returns what is wrong with the machine
 	Timeout time.Duration                   // after that, a test has failed
+	// Successes counts how often the machine has done what Test tries, and may be nil. If it grows during a test that times out, the
+	// machine is only busy, and the test has passed.
+	Successes func() uint64
 	// Interval is the time between two tests while they pass, and Retry while they fail. If Interval is 0, only Fresh causes a test
 	// of a healthy machine.
 	Interval, Retry time.Duration
@@ -149,6 +152,10 @@ func (c *Check) awaitTurn(ctx context.Context) bool {
 func (c *Check) test(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
+	var before uint64
+	if c.Successes != nil {
+		before = c.Successes()
+	}
 	result := make(chan error, 1)
 	c.running.Go(func() { result <- c.Test(ctx) })
 	select {
@@ -165,6 +172,9 @@ func (c *Check) test(ctx context.Context) error {
 				c.hurry() // the cause of the wait may be gone
 			})
 		}()
+	}
+	if c.Successes != nil && c.Successes() > before {
+		return nil
 	}
 	return fmt.Errorf("%s has not finished within %v", c.Name, c.Timeout)
 }

@@ -112,3 +112,22 @@ func TestRunProgram(t *testing.T) {
 		}
 	}
 }
+
+// TestBusyMachine checks that a slow test fails only if the machine has done no such work meanwhile.
+func TestBusyMachine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var successes atomic.Uint64
+		c := &Check{Timeout: time.Minute, Retry: time.Hour, Successes: successes.Load, Test: func(ctx context.Context) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}}
+		go c.Watch(t.Context())
+		time.AfterFunc(time.Second, func() { successes.Add(1) })
+		if c.Fresh(t.Context()); c.Err() != nil {
+			t.Errorf("beside a success: %v", c.Err())
+		}
+		if c.Fresh(t.Context()); c.Err() == nil {
+			t.Error("the check passes without any success")
+		}
+	})
+}

@@ -29,6 +29,9 @@ type Judge func(ctx context.Context, failure error) error
 // stallTime is how long no launch may have succeeded before a waiting launch has the agent tested. A hanging runtime returns no error.
 const stallTime = 15 * time.Second
 
+// Launched returns how many launches have succeeded. Any goroutine may call it.
+func (r *Runner) Launched() uint64 { return r.launched.Load() }
+
 // judgeOf returns the Judge for a launch that begins. The caller of the API for nested containers waits, and has no retries to lose.
 func (r *Runner) judgeOf(o core.Owner) Judge {
 	if r.cfg.Judge == nil || o.Nested {
