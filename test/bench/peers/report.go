@@ -31,7 +31,7 @@ Lower is better. The cells are medians, with the ratio to mezzo in brackets.
 - mezzo has TLS, user namespaces, an init in each task, and its cluster network. Swarm has TLS, and an overlay network without
   virtual IPs. Nomad has no TLS, no ACLs and only Docker's bridge; its figures include dockerd.
 - The columns runc and crun are the floor: namespaces and a limit, but no image, shim, log, address or seccomp. They remove with SIGKILL.
-- Before SIGTERM, a task leaves the network: mezzo waits 1 s, Swarm 2 s, Nomad not at all. Updates include that wait.
+- Before SIGTERM, a task leaves the network: Swarm waits 2 s, mezzo only for a task with a socket, and Nomad never.
 - An update replaces one replica at a time, stops it first, and does not watch the new one. Repairs follow each system's defaults.
 - Swarm has no exec, so its row shows docker exec. The three machines share this machine's CPUs and disk.
 `
