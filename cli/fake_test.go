@@ -108,6 +108,7 @@ func newCluster(t *testing.T) *cluster {
 	mux.HandleFunc("POST /api/v1", c.operator)
 	mux.HandleFunc("POST /api/v1/scheduler", c.scheduler)
 	mux.HandleFunc("GET /whoami", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"principal": "ann"}`) })
+	mux.HandleFunc("GET /teams", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"open": true}`) })
 	mux.HandleFunc("/services", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"projects": []}`) })
 	mux.HandleFunc("GET /services/failures", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{}`) })
 	mux.HandleFunc("GET /services/oversized", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.oversized) })

@@ -142,7 +142,7 @@ new   -          -      -
 		{"roles|quota|set|eng|--guarantee=cpus:9", "9 cpus would be guaranteed in all, the agents have 4; to set it anyway, add --force"},
 	})
 	c.refuse[master.Call_UPDATE_QUOTA] = "no such role"
-	if r := c.run("roles", "quota", "set", "a b", "--limit=cpus:1"); r.code != 1 ||
+	if r := c.run("roles", "quota", "set", "a b", "--limit=cpus:1", "--force"); r.code != 1 ||
 		r.err.Error() != `set quota of role "a b": no such role` {
 		t.Errorf("after 404: got %v, want exit code 1 and no hint about --force", r.err)
 	}

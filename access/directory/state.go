@@ -354,10 +354,13 @@ func PutOrders(orders []access.Order) Change {
 	}
 }
 
-// checkSubject rejects a rule for a team that does not exist. It rejects a reach_addresses rule for a login whose tasks belong to
-// a team, because only the team's rules apply to them. It also enforces maxRanges.
+// checkSubject rejects a rule for or about a team that does not exist. It rejects a reach_addresses rule for a login whose tasks
+// belong to a team, because only the team's rules apply to them. It also enforces maxRanges.
 func (s *State) checkSubject(o access.Order) error {
 	if team := teams.Of(o.Principal); team != "" && !s.HasTeam(team) {
+		return noTeam(team)
+	}
+	if team := teamInObject(o); team != "" && !s.HasTeam(team) {
 		return noTeam(team)
 	}
 	if o.Action != access.ReachAddresses {
@@ -384,6 +387,15 @@ func (s *State) checkSubject(o access.Order) error {
 	}
 	return fmt.Errorf("`%s` would have no effect, because the tasks belong to a team: write %s in place of %s: %w",
 		o, teams.Principal(team), o.Principal, errs.Invalid)
+}
+
+// teamInObject returns the team that the object of a rule names, as "shop" and "team:shop/%" do, or "".
+func teamInObject(o access.Order) string {
+	if o.Action.Objects() == "teams" {
+		return o.Object
+	}
+	owner, _, _ := strings.Cut(o.Object, "/")
+	return teams.Of(owner)
 }
 
 // RemoveOrders removes the rules for these principals, actions and objects, whether they allow or deny.

@@ -19,6 +19,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/limits/bounds"
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/teams"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/recent"
@@ -108,7 +109,7 @@ func (a *API) WhoAmI(w http.ResponseWriter, r *http.Request) {
 	owner, err := a.guard.Owner(r)
 	me.Team = teams.Of(owner)
 	if err != nil {
-		me.NoTeam = errs.Text(err)
+		me.NoTeam, me.NoTeamReason = errs.Text(err), string(failure.Of(err))
 	}
 	respond(w, me, nil)
 }

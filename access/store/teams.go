@@ -24,7 +24,7 @@ import (
 // ListTeams serves GET /teams.
 func (a *API) ListTeams(w http.ResponseWriter, r *http.Request) {
 	policy, c, manages := a.guard.Policy(), guard.Caller(r.Context()), a.manages(r)
-	list := accounts.Teams{Teams: []accounts.Team{}}
+	list := accounts.Teams{Teams: []accounts.Team{}, Open: a.store == nil}
 	for _, name := range policy.AllTeams() {
 		team := accounts.Team{Name: name}
 		if a.store != nil && (manages || c.Owner() != "" && policy.IsMember(c, name)) {

@@ -59,7 +59,7 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 	case accounts.Add:
 		l := directory.Login{Level: cmp.Or(access.Level(c.Access), access.Member), Certificate: c.Certificate}
 		if c.Secret != "" || !c.Certificate {
-			answer.Secret, l.Hash, err = a.hash(r.Context(), c.Secret)
+			answer.Secret, l.Hash, err = a.hash(r.Context(), c.Secret, "")
 		}
 		var teamsErr error
 		answer.Teams, teamsErr = firstTeams(a.store.state(), l.Level, c.Teams)
@@ -121,8 +121,9 @@ func (a *API) change(r *http.Request, c directory.Change, what string) error {
 	return nil
 }
 
-// hash returns the hash of a chosen secret. If chosen is empty, it generates a secret and returns that too.
-func (a *API) hash(ctx context.Context, chosen string) (generated, hash string, err error) {
+// hash returns the hash of a chosen secret. If chosen is empty, it generates a secret and returns that too. If old is a hash
+// of the chosen secret, it returns old, because a hash with a new salt would end the account's tokens.
+func (a *API) hash(ctx context.Context, chosen, old string) (generated, hash string, err error) {
 	if chosen == "" {
 		generated, hash = password.Generate()
 		return generated, hash, nil
@@ -135,6 +136,9 @@ func (a *API) hash(ctx context.Context, chosen string) (generated, hash string, 
 		return "", "", err
 	}
 	defer done()
+	if old != "" && (password.MatchesFast(old, chosen) || password.MatchesSlow(old, chosen)) {
+		return "", old, nil
+	}
 	return "", password.Hash(chosen), nil
 }
 
@@ -155,16 +159,20 @@ func (a *API) ChangePassword(w http.ResponseWriter, r *http.Request) {
 			a.guard.Forbid(w, r, "check your current secret: %s", errs.Text(err))
 			return
 		}
-		if !a.mayChangeNow("secret of "+c.Name, maxSecretChanges) {
+		if c.Secret != c.OldSecret && !a.mayChangeNow("secret of "+c.Name, maxSecretChanges) {
 			respond(w, nil, fmt.Errorf("you have changed your secret too often; try again in a minute: %w", errs.Exhausted))
 			return
 		}
 	}
-	generated, hash, err := a.hash(r.Context(), c.Secret)
+	var old string
+	if l := a.store.state().Accounts[c.Name].Login; l != nil {
+		old = l.Hash
+	}
+	generated, hash, err := a.hash(r.Context(), c.Secret, old)
 	if err == nil {
 		err = a.change(r, directory.SetSecret(c.Name, hash), "user passwd "+c.Name)
 	}
-	respond(w, accounts.Secret{Secret: generated}, err)
+	respond(w, accounts.Secret{Secret: generated, Unchanged: hash == old}, err)
 }
 
 // How many changes of a kind one principal may make at once. After those, it may make one each minute.

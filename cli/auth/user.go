@@ -244,7 +244,7 @@ func userPasswdCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "passwd [NAME]", Short: "Replace the secret of an account, by default your own",
 		Long: `Replace the secret of an account, by default your own, and print the new one. This ends the
-account's tokens and streams, so its frameworks are disconnected.
+account's tokens and streams, so its frameworks are disconnected. The same secret changes nothing.
 
 Unless you are an admin, the command first asks for your current secret, or reads it from a line of stdin.`,
 		Example: "  mezzo user passwd --secret-stdin     # choose your own\n  mezzo user passwd spark              # generate one",
@@ -276,7 +276,9 @@ Unless you are an admin, the command first asks for your current secret, or read
 			return err
 		}
 		done := "changed the secret of " + change.Name
-		if change.Name == me.Principal {
+		if answer.Unchanged {
+			done = change.Name + " already has this secret; nothing has changed"
+		} else if change.Name == me.Principal {
 			l := op.Logins.InUse()
 			done = "changed your secret; log in again with `" + l.RenewCommand() + " " + change.Name + "`"
 		}

@@ -1,6 +1,7 @@
 package role
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/quota"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -42,7 +44,7 @@ whole old one. If you leave one out, it is unchanged; if you set it to '', it is
 
 Running tasks continue. Offers are rescinded if they conflict with the new quota. If the
 cluster is too small for the guarantee, or the role already uses more than the limit, the
-command fails, unless you add --force.
+command fails, unless you add --force. So it does for an unknown team, role or resource.
 
 Only preemptible jobs can borrow the part of the guarantee that the role leaves idle.
 
@@ -65,39 +67,39 @@ func quotaSetCommand(d cmdutil.Deps) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&guarantee, "guarantee", "", "`amounts` to keep free for the role; '' removes the guarantee")
 	cmd.Flags().StringVar(&limit, "limit", "", "maximum `amounts` that the role may use; '' removes the limit")
-	cmd.Flags().BoolVar(&force, "force", false, "set it even if the cluster can't satisfy it now")
+	cmd.Flags().BoolVar(&force, "force", false, "set it even if the cluster can't satisfy it now, or lacks the role or a resource")
 	for _, flag := range []string{"guarantee", "limit"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.NoFileCompletions)
 	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		config := &quota.QuotaConfig{Role: &args[0]}
-		// UPDATE_QUOTA always replaces both the guarantee and the limit. fill sets one of the two:
-		// from the flag's text if the flag was given, or else to its old value in the role's current
-		// quota.
-		fill := func(flag, text string, into *map[string]*v1.Value_Scalar, old func(*roleQuota) map[string]float64) (err error) {
-			if cmd.Flags().Changed(flag) {
-				*into, err = parseAmounts(flag, text)
-				return err
-			}
-			quotas, err := loadQuotas(ctx, op)
-			if err != nil {
-				return err
-			}
-			if q := quotaOf(quotas, args[0]); q != nil {
-				*into = wireAmounts(old(q))
-			}
-			return nil
-		}
 		if !cmd.Flags().Changed("guarantee") && !cmd.Flags().Changed("limit") {
-			return fmt.Errorf("quota of role %q: set --guarantee, --limit or both; see `%s --help`", args[0], cmd.CommandPath())
+			return failure.Invalid.Errorf("quota of role %q: set --guarantee, --limit or both; see `%s --help`", args[0], cmd.CommandPath())
 		}
-		if err := errors.Join(
-			fill("guarantee", guarantee, &config.Guarantees, func(q *roleQuota) map[string]float64 { return q.Guarantee }),
-			fill("limit", limit, &config.Limits, func(q *roleQuota) map[string]float64 { return q.Limit }),
-		); err != nil {
+		guarantees, guaranteeErr := parseAmounts("guarantee", guarantee)
+		limits, limitErr := parseAmounts("limit", limit)
+		if err := errors.Join(guaranteeErr, limitErr); err != nil {
+			return failure.Invalid.Wrap(err)
+		}
+		quotas, err := loadQuotas(ctx, op)
+		if err != nil {
 			return err
 		}
-		if err := updateQuota(ctx, op, force, config); err != nil {
+		// UPDATE_QUOTA always replaces both the guarantee and the limit, so the one without a flag is sent as it is.
+		old := cmp.Or(quotaOf(quotas, args[0]), emptyQuota(args[0]))
+		config := &quota.QuotaConfig{Role: &args[0], Guarantees: guarantees, Limits: limits}
+		if !cmd.Flags().Changed("guarantee") {
+			config.Guarantees = wireAmounts(old.Guarantee)
+		}
+		if !cmd.Flags().Changed("limit") {
+			config.Limits = wireAmounts(old.Limit)
+		}
+		if !force {
+			err = checkQuotaNames(ctx, op, config, old)
+		}
+		if err == nil {
+			err = updateQuota(ctx, op, force, config)
+		}
+		if err != nil {
 			return fmt.Errorf("set quota of role %q: %w", args[0], err)
 		}
 		// Empty flags may have removed the quota altogether, which is not an error.
@@ -252,10 +254,10 @@ func noQuotaError(name string, quotas []*roleQuota) error {
 		names = append(names, q.Role)
 	}
 	if guess := spell.Closest(name, names); guess != "" {
-		return &cmdutil.GuessError{Err: fmt.Errorf("role %q: has no quota; %s`mezzo roles quota ls` lists all",
+		return &cmdutil.GuessError{Err: failure.NotFound.Errorf("role %q: has no quota; %s`mezzo roles quota ls` lists all",
 			name, cmdutil.DidYouMean(guess)), Guess: guess}
 	}
-	return fmt.Errorf("role %q: has no quota; `mezzo roles quota ls` lists all roles with a quota", name)
+	return failure.NotFound.Errorf("role %q: has no quota; `mezzo roles quota ls` lists all roles with a quota", name)
 }
 
 // quotaRoles is a completer for the roles that have a quota.

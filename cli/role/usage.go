@@ -54,9 +54,15 @@ the largest waste first, each with a suggested size.`,
 			return listOversized(ctx, d, op, o)
 		}
 		report, err := op.Client.DailyUsage(ctx, o.Team, *from, *to)
+		if err != nil {
+			return op.Advise(err)
+		}
+		if o.Team != "" && len(report.Days) == 0 { // The usage of a team outlasts the team, so only an empty report suggests a typo.
+			_, err = op.Team(ctx)
+		}
 		switch {
 		case err != nil:
-			return op.Advise(err)
+			return err
 		case o.JSON():
 			return op.PrintAny(report)
 		case o.Output == "csv":

@@ -13,6 +13,7 @@ import (
 
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
@@ -43,6 +44,7 @@ func weightsSetCommand(d cmdutil.Deps) *cobra.Command {
 		Example: weightsExample,
 		Args:    cmdutil.ArgCount(cmdutil.MissingWeight, 1, math.MaxInt),
 	}
+	force := cmd.Flags().Bool("force", false, "set it even for a role that is no team, and that nothing uses yet")
 	// Complete role names as "ROLE=", without a trailing space, and skip roles that are already
 	// given.
 	complete := cmdutil.CompleteArguments(d, math.MaxInt, resolve.RoleNames)
@@ -65,12 +67,18 @@ func weightsSetCommand(d cmdutil.Deps) *cobra.Command {
 			name := a[:max(equals, 0)]
 			v, err := strconv.ParseFloat(a[equals+1:], 64)
 			if equals < 0 || err != nil {
-				return fmt.Errorf("set weight: %q: want ROLE=WEIGHT, as in eng=2.5", a)
+				return failure.Invalid.Errorf("set weight: %q: want ROLE=WEIGHT, as in eng=2.5", a)
 			}
 			call.WeightInfos = append(call.WeightInfos, &v1.WeightInfo{Role: &name, Weight: &v})
 			roles = append(roles, name)
 		}
-		_, err := op.Call(ctx, &master.Call{Type: master.Call_UPDATE_WEIGHTS.Enum(), UpdateWeights: call})
+		var err error
+		if !*force {
+			err = checkWeightNames(ctx, op, roles)
+		}
+		if err == nil {
+			_, err = op.Call(ctx, &master.Call{Type: master.Call_UPDATE_WEIGHTS.Enum(), UpdateWeights: call})
+		}
 		if err != nil {
 			return fmt.Errorf("set weight of %s: %w", strings.Join(roles, ", "), err)
 		}

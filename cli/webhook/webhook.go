@@ -38,7 +38,8 @@ func addCommand(d cmdutil.Deps) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add [ADDRESS]",
 		Short: "Give your team a webhook, and send a test",
-		Long: `Give your team a webhook, and send a test. If the test fails, nothing is added.
+		Long: `Give your team a webhook, and send a test. If the test fails, nothing is added. If the team
+already has this very webhook, nothing is sent.
 
 The address is a secret: the masters encrypt it, and no command prints it. Leave it out to type it
 at the terminal, or to read it from stdin. Then it is not in your shell's history either.
@@ -70,6 +71,10 @@ as Healthchecks then alerts you when the whole cluster is dead.`,
 		}
 		if o.JSON() {
 			return op.PrintAny(added)
+		}
+		if added.Unchanged {
+			op.Progress("team %s already has the webhook %s; nothing has changed", added.Team, added.Name)
+			return nil
 		}
 		op.Progress("team %s has the webhook %s, in the format %s; its receiver has accepted a test", added.Team, added.Name, added.Format)
 		return nil

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/refusal"
 )
@@ -52,6 +54,22 @@ func (e *Error) Unwrap() error {
 		return e.Class
 	}
 	return refusal.Own.Class(e.Status)
+}
+
+// FailureReason returns the reason that the server has named, or else that of the status. A proxy names none.
+func (e *Error) FailureReason() failure.Reason {
+	named := failure.Reason(e.Header.Get(failure.Header))
+	switch {
+	case slices.Contains(failure.All(), named):
+		return named
+	case e.Status == http.StatusUnauthorized || e.Reason == reasons.TLSRequired:
+		return failure.Unauthenticated
+	case e.Status == http.StatusTemporaryRedirect:
+		return failure.NoLeader
+	case e.Status == http.StatusInternalServerError:
+		return failure.Unknown
+	}
+	return failure.Of(e.Unwrap())
 }
 
 // StatusOf returns the HTTP status of the *Error in err, or 0 if there is none.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/refusal"
 )
@@ -53,9 +54,18 @@ func SetReason(w http.ResponseWriter, code reasons.Code) {
 	}
 }
 
-// Fail refuses a request with the text and the reason code of err, and the status of its class.
-func Fail(w http.ResponseWriter, err error) {
+// Explain adds the reason of err and its reason code to the refusal that the caller writes next. A status alone can't tell errs.Exists
+// from errs.Conflict, and Mesos's API uses one status for even more classes.
+func Explain(w http.ResponseWriter, err error) {
 	SetReason(w, reasons.Of(err))
+	if reason := failure.Of(err); reason != failure.Unknown {
+		w.Header().Set(failure.Header, string(reason))
+	}
+}
+
+// Fail refuses a request with the text and the reasons of err, and the status of its class.
+func Fail(w http.ResponseWriter, err error) {
+	Explain(w, err)
 	Refuse(w, Status(refusal.Own, err), "%s", errs.Text(err))
 }
 

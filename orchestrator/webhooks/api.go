@@ -154,11 +154,14 @@ func (t *term) serveAddition(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	t.master.Guard().AuditChange(r, "added the webhook "+a.Name+" of team "+name)
+	if !shown.Unchanged {
+		t.master.Guard().AuditChange(r, "added the webhook "+a.Name+" of team "+name)
+	}
 	return httpserve.JSON(w, r, shown)
 }
 
-// add tests and stores a webhook. If the team has that very webhook, it only tests it, so a client can repeat its request.
+// add tests and stores a webhook. If the team has that very webhook, add sends nothing, so a client can repeat its request. A
+// webhook that has stopped is tested, and becomes the caller's.
 //
 // Errors: errs.Conflict; errs.Invalid if the test fails; errs.Exhausted; errs.Unavailable.
 func (t *team) add(ctx context.Context, a *api.Addition) (shown api.Webhook, err error) {
@@ -178,15 +181,17 @@ func (t *team) add(ctx context.Context, a *api.Addition) (shown api.Webhook, err
 	var releases int
 	err = t.change(func(c *core.Team) error {
 		releases = t.releases
-		if exists(c) {
-			return nil
+		if !exists(c) {
+			return c.CheckRoom(a.Name)
 		}
-		return c.CheckRoom(a.Name)
+		shown = t.show(c.Hook(a.Name))
+		shown.Unchanged = shown.Stopped == ""
+		return nil
 	})
-	if err == nil {
-		err = t.admitTest(ctx)
+	if err != nil || shown.Unchanged {
+		return shown, err
 	}
-	if err != nil {
+	if err := t.admitTest(ctx); err != nil {
 		return shown, err
 	}
 	if failure := t.send(ctx, a.Address, new(h.Test())); failure != "" {

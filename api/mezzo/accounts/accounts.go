@@ -28,6 +28,8 @@ type Identity struct {
 	Teams  []string `json:"teams,omitempty"`   // those that the caller is a member of, sorted
 	Team   string   `json:"team,omitempty"`    // the team that the request names, or else the caller's default team
 	NoTeam string   `json:"no_team,omitempty"` // why Team is empty, with the fix; empty for a framework's account that names none
+	// NoTeamReason is the stable reason for NoTeam, such as "not_found".
+	NoTeamReason string `json:"no_team_reason,omitempty"`
 }
 
 // Users lists the accounts, and the users of single sign-on that are locked out, are in a team or have a Unix user, sorted by name.
@@ -86,6 +88,8 @@ type UserChange struct {
 // Teams lists the teams whose services the caller may see, sorted by name.
 type Teams struct {
 	Teams []Team `json:"teams"`
+	// Open is true if the cluster stores no teams, as one without certificates. Every valid name is then a team.
+	Open bool `json:"open,omitempty"`
 }
 
 // Team describes a team.
@@ -115,6 +119,8 @@ type Secret struct {
 	Secret string `json:"secret,omitempty"`
 
 	Teams []string `json:"teams,omitempty"` // those that an added account has joined
+	// Unchanged is true if a PasswordChange has named the secret that the account already had. Its tokens stay valid.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 // Rules lists the rules by action, and then in the order in which they are consulted.

@@ -27,7 +27,8 @@ const (
 	Heartbeat Format = "heartbeat" // no messages, but a GET each minute while a master leads
 )
 
-// Addition gives a team a webhook. The leader sends a test, and stores the webhook only if the receiver accepts that.
+// Addition gives a team a webhook. The leader sends a test, and stores the webhook only if the receiver accepts that. It sends
+// nothing if the team already has a webhook with this name, address and format.
 type Addition struct {
 	Team string `json:"team,omitempty"` // empty: the caller's default team
 	// Name has up to 40 lower-case letters, digits and "-". The default is "chat", or "heartbeat" for that format.
@@ -61,6 +62,8 @@ type Webhook struct {
 	Stopped string `json:"stopped,omitempty"`
 	// Warning is set in the answer to a test if a later delivery may fail.
 	Warning string `json:"warning,omitempty"`
+	// Unchanged is set in the answer to an Addition if the team already had this very webhook.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 // Delivery is the result of one attempt to reach a receiver.

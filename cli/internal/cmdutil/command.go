@@ -195,6 +195,9 @@ func OperatorCommand(
 			return err
 		}
 		return Interruptibly(cmd.Context(), d, func(ctx context.Context) error {
+			if err := checkTeamFlag(ctx, cmd, op, &o); err != nil {
+				return err
+			}
 			return WithoutGuess(cmd, op.orIncomplete(run(ctx, op, &o, args)))
 		})
 	}

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/teams"
 	"mezzo/cli/internal/output"
 )
@@ -22,10 +24,30 @@ func (o *Operator) Identity(ctx context.Context) (me accounts.Identity, err erro
 // Team returns the team that the command is about. It returns "" for a framework's login that names none.
 func (o *Operator) Team(ctx context.Context) (string, error) {
 	me, err := o.Identity(ctx)
-	if err == nil && me.NoTeam != "" {
-		err = errors.New(output.OneLine(me.NoTeam))
+	return me.Team, cmp.Or(err, noTeamError(me))
+}
+
+// noTeamError returns why the master has found no team for the user, or nil.
+func noTeamError(me accounts.Identity) error {
+	if me.NoTeam == "" {
+		return nil
 	}
-	return me.Team, err
+	return failure.Reason(me.NoTeamReason).Wrap(errors.New(output.OneLine(me.NoTeam)))
+}
+
+// selfCheckingCommands fail by themselves for an unknown team. Two of them also work for a team that has been removed, and the
+// error of `user add` says how to add the team.
+var selfCheckingCommands = []string{"team usage", "volumes export", "user add"}
+
+// checkTeamFlag returns an error if --team names a team that the user does not have. Many commands only filter by the team, or don't
+// need one, and would succeed despite a typo. MEZZO_TEAM and the context's team get no such check, because `mezzo team add` and
+// `mezzo team use` must work while those are wrong.
+func checkTeamFlag(ctx context.Context, cmd *cobra.Command, op *Operator, o *Options) error {
+	if o.Team == "" || slices.Contains(selfCheckingCommands, CommandName(cmd)) {
+		return nil
+	}
+	_, err := op.Team(ctx)
+	return SuspectServer(err)
 }
 
 // Owner returns the principal that owns what the command creates: that of its team, or a framework's login.
@@ -35,7 +57,7 @@ func (o *Operator) Owner(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	case me.NoTeam != "":
-		return "", errors.New(output.OneLine(me.NoTeam))
+		return "", noTeamError(me)
 	case me.Team != "":
 		return teams.Principal(me.Team), nil
 	}

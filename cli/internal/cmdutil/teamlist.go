@@ -2,7 +2,6 @@ package cmdutil
 
 import (
 	"context"
-	"errors"
 	"net/url"
 	"slices"
 
@@ -30,8 +29,8 @@ func TeamToList(ctx context.Context, op *Operator, o *Options, all bool) (Listed
 		return "", nil
 	}
 	me, err := op.Identity(ctx)
-	if err == nil && me.NoTeam != "" && op.ChosenTeam() != "" {
-		err = errors.New(output.OneLine(me.NoTeam))
+	if err == nil && op.ChosenTeam() != "" {
+		err = noTeamError(me)
 	}
 	return ListedTeam(me.Team), SuspectServer(err)
 }

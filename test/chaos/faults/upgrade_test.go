@@ -286,7 +286,7 @@ func (u *upgrade) addData(binary string) {
 		u.compose("store", "restart: always, network_mode: host, volumes: ['data:/data']", "echo started >>/data/starts; sleep 4242424; true"))
 	u.awaitResidents(before + 2)
 	u.command(binary, "user", "add", "ann", "--no-team")
-	u.retry(binary, "roles", "quota", "set", "owner", "--guarantee=cpus:1")
+	u.retry(binary, "roles", "quota", "set", "owner", "--guarantee=cpus:1", "--force")
 	u.held = strings.TrimSpace(u.command(binary, "run", "--detach", "--hold", "--image="+u.image, "--", "true"))
 }
 

@@ -135,7 +135,7 @@ func (w *workload) storedSince(when time.Time) bool {
 // setQuota sets the quota of a new role from the command line, and reports whether that worked.
 func (w *workload) setQuota(ctx context.Context) bool {
 	role := fmt.Sprint("q", time.Now().UnixNano())
-	p := w.SpawnMezzo("roles", "quota", "set", role, "--limit=cpus:1")
+	p := w.SpawnMezzo("roles", "quota", "set", role, "--limit=cpus:1", "--force")
 	defer context.AfterFunc(ctx, func() { p.Signal(syscall.SIGKILL) })()
 	if p.Wait() != 0 {
 		return false

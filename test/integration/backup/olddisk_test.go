@@ -67,7 +67,7 @@ func TestOldDisks(t *testing.T) {
 				m.Start()
 				c.Leader()
 			}
-			c.Mezzo("roles", "weights", "set", fmt.Sprint("web=", i+2))
+			c.Mezzo("roles", "weights", "set", fmt.Sprint("default=", i+2))
 		}
 		a1.Start()
 		c.awaitPause()

@@ -48,7 +48,7 @@ func TestAllMastersAreLost(t *testing.T) {
 		c.Mezzo("user", "add", "ann", "--access=operator")
 		c.Mezzo("team", "add", "payments", "ann")
 		c.Client.Sh(fmt.Sprintf("echo -n 4111 | MEZZO_MASTER=%s %s secret put card --team=payments", c.MasterList, native.Binary(t)))
-		c.Mezzo("roles", "quota", "set", "eng", "--limit=cpus:3")
+		c.Mezzo("roles", "quota", "set", "eng", "--limit=cpus:3", "--force")
 		key, err := age.GenerateX25519Identity() //nolint:staticcheck // users have such keys
 		if err != nil {
 			t.Fatal(err)

@@ -51,7 +51,8 @@ func TestDocs(t *testing.T) {
 		}
 	}
 
-	// The examples of quota.md assume a framework named spark and the role eng.
+	// The examples of quota.md assume a framework named spark, the role eng and the team ops.
+	runLine("mezzo team add ops")
 	id := subscribeIdleFramework(t, c, `{"user":"nobody","name":"spark","roles":["eng"],"capabilities":[{"type":"MULTI_ROLE"}]}`)
 	quota := pageCommands(t, "operation/quota.md")
 	if len(quota) < 6 { // guards against commandPattern no longer matching the page

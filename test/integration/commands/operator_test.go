@@ -91,7 +91,7 @@ func TestOperatorCommands(t *testing.T) {
 // testInvalidCommands checks that invalid operator commands fail with a helpful message and leave
 // quota and weights unchanged.
 func testInvalidCommands(t *testing.T, c *native.Cluster) {
-	mustRun(t, c, "roles", "quota", "set", "known", "--guarantee=cpus:2", "--limit=cpus:3")
+	mustRun(t, c, "roles", "quota", "set", "known", "--guarantee=cpus:2", "--limit=cpus:3", "--force")
 	for _, row := range []struct{ command, want string }{
 		{"roles quota set a:b/ --limit=cpus:1", `role "a:b/": must not have a leading, trailing or double slash`},
 		{"roles quota set -a --limit=cpus:1", "unknown shorthand flag"},
@@ -99,7 +99,7 @@ func testInvalidCommands(t *testing.T, c *native.Cluster) {
 		{"roles quota set known --limit=cpus:1", `role "known" and those below it are guaranteed 2 cpus, above its limit of 1`},
 		{"roles quota set known --guarantee=cpus:4", "guaranteed 4 cpus, above its limit of 3"},
 		// 19 is these 17 plus the 2 of role "known".
-		{"roles quota set big --guarantee=cpus:17", "all guarantees together would be 19 cpus, the agents have 16; to set it anyway, add --force"},
+		{"roles quota set default --guarantee=cpus:17", "all guarantees together would be 19 cpus, the agents have 16; to set it anyway, add --force"},
 		{"roles quota set big --limit=cpus:-1", "value -1 is negative"},
 		{"roles quota set big --limit=cpus:NaN", "not a finite number"},
 		{"roles quota get konwn", `did you mean known?`},
@@ -117,7 +117,7 @@ func testInvalidCommands(t *testing.T, c *native.Cluster) {
 		}
 	}
 	// The columns are ROLE GUARANTEE LIMIT CONSUMED.
-	if got := mustRun(t, c, "roles", "quota", "ls"); rowOf(got, "known") != "known cpus:2 cpus:3 -" || rowOf(got, "big") != "" {
+	if got := mustRun(t, c, "roles", "quota", "ls"); rowOf(got, "known") != "known cpus:2 cpus:3 -" || rowOf(got, "default") != "" {
 		t.Errorf("quota is\n%s", got)
 	}
 	// --force overrides the capacity check. After rm, both tables consist of only their header.

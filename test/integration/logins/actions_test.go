@@ -196,7 +196,7 @@ func (p probes) addFilters(t *testing.T, c cluster) {
 	container := c.runningContainer(t, "canary-task")
 	admin.Typing("x").Must(t, "secret", "put", "canary-secret", "--login=control")
 	admin.Must(t, "image", "bundle", writeFile(t, filepath.Join(t.TempDir(), "file"), "x"), "canary-upload", "--login=control")
-	admin.Must(t, "roles", "quota", "set", "canary-quota", "--limit=cpus:1")
+	admin.Must(t, "roles", "quota", "set", "canary-quota", "--limit=cpus:1", "--force")
 	image := fmt.Sprintf(`"container":{"type":"MESOS","mesos":{"image":{"type":"DOCKER","docker":{"name":%q}}}}`, c.Image)
 	group := writeFile(t, filepath.Join(t.TempDir(), "group"), `{"tasks":[{"name":"t","command":{"value":"sleep 1000"},`+image+`}]}`)
 	native.Launch(t, "run", "--master="+c.Master, "--group="+group)

@@ -44,7 +44,7 @@ func TestSingleSignOn(t *testing.T) {
 		}
 	}
 	// The failed login changes nothing, so she is now an operator, whatever the order of the map.
-	ann.Succeeds(t, "", "roles", "quota", "set", "ads", "--limit=cpus:1")
+	ann.Succeeds(t, "", "roles", "quota", "set", "ads", "--limit=cpus:1", "--force")
 
 	// A lock ends her token, and keeps her out although the provider still knows her.
 	root := native.NewUser(t, m.Addr)

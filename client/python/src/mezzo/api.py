@@ -20,6 +20,7 @@ class AccountsIdentity(TypedDict):
     local_user: NotRequired[str]
     manages_access: bool
     no_team: NotRequired[str]
+    no_team_reason: NotRequired[str]
     principal: NotRequired[str]
     team: NotRequired[str]
     teams: NotRequired[list[str]]
@@ -81,6 +82,7 @@ class AccountsSecret(TypedDict):
 
     secret: NotRequired[str]
     teams: NotRequired[list[str]]
+    unchanged: NotRequired[bool]
 
 
 class AccountsTeam(TypedDict):
@@ -102,6 +104,7 @@ class AccountsTeamChange(TypedDict):
 class AccountsTeams(TypedDict):
     """Teams lists the teams whose services the caller may see, sorted by name."""
 
+    open: NotRequired[bool]
     teams: NotRequired[list[AccountsTeam] | None]
 
 
@@ -3395,7 +3398,8 @@ class WebTicket(TypedDict):
 
 
 class WebhooksAddition(TypedDict):
-    """Addition gives a team a webhook. The leader sends a test, and stores the webhook only if the receiver accepts that."""
+    """Addition gives a team a webhook. The leader sends a test, and stores the webhook only if the receiver accepts that. It sends nothing
+    if the team already has a webhook with this name, address and format."""
 
     address: str
     format: NotRequired[WebhooksFormat]
@@ -3436,5 +3440,6 @@ class WebhooksWebhook(TypedDict):
     pending: NotRequired[int]
     stopped: NotRequired[str]
     team: str
+    unchanged: NotRequired[bool]
     user: str
     warning: NotRequired[str]

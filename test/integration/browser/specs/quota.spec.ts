@@ -2,7 +2,7 @@ import { act, button, expect, follower, logIn, mezzo, test, unique } from "./fix
 
 test("a new limit keeps the rest of a quota, and the command has all of it", async ({ page }) => {
   const role = unique("team");
-  await mezzo("test", "roles", "quota", "set", role, "--guarantee=cpus:0.5");
+  await mezzo("test", "roles", "quota", "set", role, "--guarantee=cpus:0.5", "--force");
   await logIn(page, "test", `${await follower()}#/roles/${role}`); // the navigation calls them roles or teams
   await act(page, "Set quota", `mezzo roles quota set ${role} --guarantee=cpus:0.5 --limit='cpus:2;mem:1536MiB'`, async (dialog) => {
     await dialog.getByLabel("cpus limit").fill("0.25");
