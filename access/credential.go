@@ -138,3 +138,9 @@ func (c *Credentials) Login(principal, secret string) (Caller, bool) {
 	}
 	return Caller{Principal: principal, Level: l.level}, true
 }
+
+// Has reports whether a principal has a login.
+func (c *Credentials) Has(principal string) bool {
+	_, ok := c.logins[principal]
+	return ok
+}

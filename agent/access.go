@@ -42,7 +42,7 @@ func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 		// A token issued for a single agent must name a host in this agent's certificate, and its machine.
 		return token.Check(d.TokenKeys(), text, d.Identity().IsAudience, time.Now())
 	}
-	deps := guard.Deps{Log: d.Log, Audit: d.Log.With("component", "audit"), Token: check}
+	deps := guard.Deps{Log: d.Log, Token: check}
 	if d.Mirror != nil {
 		deps.Cluster = d.Mirror
 	}

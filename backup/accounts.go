@@ -11,6 +11,7 @@ import (
 	"mezzo/access/directory"
 	"mezzo/access/guard"
 	"mezzo/api/mesos/labels"
+	"mezzo/api/mezzo/audit"
 	api "mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/views"
 	pb "mezzo/api/wire/registry"
@@ -80,7 +81,7 @@ func (s *Server) letIn(r *http.Request, accounts []api.Account) error {
 		return err
 	}
 	if len(names) > 0 {
-		s.deps.Guard().AuditChange(r, "unlocked after a restore: "+strings.Join(names, " "))
+		s.deps.Guard().Audit(r, audit.Do("confirm-accounts", "backup", "").With("accounts", names))
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/audit"
 	api "mezzo/api/mezzo/backup"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness/backoff"
@@ -185,7 +186,7 @@ func (s *Server) resume(w http.ResponseWriter, r *http.Request, term *state.Term
 		if _, _, err := term.Commit(r.Context(), state.Txn{Put: []state.Variable{last}, Delete: []state.Variable{v}}); err != nil {
 			return err
 		}
-		s.deps.Guard().AuditChange(r, fmt.Sprintf("ended the pause after a restore, with %d obstacles", len(review.Obstacles)))
+		s.deps.Guard().Audit(r, audit.Do("resume", "backup", "").With("obstacles", len(review.Obstacles)))
 	}
 	return httpserve.JSON(w, r, status)
 }

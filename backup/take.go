@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/mezzo/audit"
 	api "mezzo/api/mezzo/backup"
 	"mezzo/api/wire/features"
 	"mezzo/internal/deadline"
@@ -24,7 +25,7 @@ func (s *Server) take(w http.ResponseWriter, r *http.Request, term *state.Term) 
 		return err
 	}
 	defer c.release()
-	s.deps.Guard().AuditChange(r, "took a backup, with the cluster's keys")
+	s.deps.Guard().AuditLeaderless(r, audit.Allowed, audit.Do("create", "backup", ""))
 	w.Header().Set("Content-Type", "application/x-tar")
 	w.Header().Set("Cache-Control", "no-store")
 	deadline.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -50,8 +50,10 @@ func (h *logins) login(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	switch {
-	case caller.Principal != "" && (hasPassword || byConnection):
-		h.beginLogin(w, r, caller)
+	case caller.Principal != "" && hasPassword:
+		h.beginLogin(w, r, caller, "password")
+	case caller.Principal != "" && byConnection:
+		h.beginLogin(w, r, caller, "certificate")
 	default:
 		h.guard.Unauthorized(w, r, errors.New("send a principal and its secret, or a certificate that has an account"))
 	}
@@ -119,6 +121,7 @@ func (h *logins) loginOpenID(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	caller, err := h.openID.Login(r.Context(), r.PostForm.Get("id_token"))
+	h.guard.IntendLogin(r, caller.Principal, "sso", "")
 	if err == nil {
 		caller, err = h.guard.Admit(r.Context(), caller)
 	}
@@ -128,12 +131,15 @@ func (h *logins) loginOpenID(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		h.guard.Unauthorized(w, r, err)
 	default:
-		h.beginLogin(w, r, caller)
+		h.beginLogin(w, r, caller, "sso")
 	}
 }
 
-// beginLogin responds with a token that a logout can end.
-func (h *logins) beginLogin(w http.ResponseWriter, r *http.Request, caller access.Caller) {
+// beginLogin responds with a token that a logout can end. method is for the audit trail.
+func (h *logins) beginLogin(w http.ResponseWriter, r *http.Request, caller access.Caller, method string) {
+	if h.registrar != nil && !caller.Local { // root on a master's machine gets a token for each command
+		h.guard.AuditLogin(r, caller, method, "")
+	}
 	caller.Login = rand.Text()
 	h.issueToken(w, r, caller, "", time.Now().Add(tokenLifetime))
 }

@@ -126,6 +126,7 @@ func (h *sessions) begin(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
+	h.guard.IntendLogin(r, l.Principal, methodOf(l), "web")
 	c, authorization, err := h.authenticate(r, l)
 	if err != nil {
 		r.Header.Set(web.KeyHeader, web.NoKey) // never a prompt
@@ -137,8 +138,19 @@ func (h *sessions) begin(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	lifetime := time.Until(cmp.Or(expiryOf(authorization), time.Now().Add(tokenLifetime)))
-	h.guard.AuditLogin(r, c)
+	h.guard.AuditLogin(r, c, methodOf(l), "web")
 	h.respond(w, r, c, authorization, session.Begin(w, r, authorization, lifetime))
+}
+
+// methodOf names the method of a login for the audit trail.
+func methodOf(l web.Login) string {
+	switch {
+	case l.Ticket != "":
+		return "ticket"
+	case l.Code != "":
+		return "sso"
+	}
+	return "password"
 }
 
 // authenticate checks l, and returns the caller with the Authorization value of its new session.

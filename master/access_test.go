@@ -230,7 +230,7 @@ func TestAuditOfFrameworks(t *testing.T) {
 	// The task has no image, so it needs use_host, which no rule grants.
 	s.launch(s.offer(), "t1", "cpus:1")
 	text, _ := os.ReadFile(file.Name())
-	for _, want := range []string{`"caller":"web"`, "SUBSCRIBE of", s.id.GetValue() + ": LAUNCH t1", "web may not use_host"} {
+	for _, want := range []string{`"caller":"web"`, `"verb":"subscribe"`, s.id.GetValue(), `"tasks":"t1"`, "web may not use_host"} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("no %s in\n%s", want, text)
 		}

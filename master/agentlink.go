@@ -20,6 +20,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/audit"
 	"mezzo/api/wire/link"
 	"mezzo/master/core"
 	"mezzo/master/history"
@@ -228,7 +229,10 @@ func (m *Master) mayRegister(ctx context.Context, a *v1.AgentInfo) error {
 	policy := m.guard.Policy()
 	for _, n := range access.Registration(a) {
 		if d := policy.Decide(caller, n); !d.Allowed {
-			m.deps.Audit.Warn("agent refused", "caller", caller.String(), "from", peerIP(ctx), "why", fmt.Sprintf("%.1000s", d))
+			m.guard.AuditEvent(audit.Entry{
+				Account: caller.String(), From: fmt.Sprint(peerIP(ctx)), Action: audit.Do("register", "agent", a.GetHostname()),
+				Outcome: audit.Denied, Reason: d.String(),
+			})
 			return status.Error(codes.PermissionDenied, d.String())
 		}
 	}

@@ -24,7 +24,7 @@ func TestAuditOfLoggingLevel(t *testing.T) {
 		d.LogLevel = loglevel.New(slog.LevelInfo)
 	})
 	// Each row is: method, path, body, expected status, expected part of the response. Only the
-	// first and third rows change the level. Both are logged as SET_LOGGING_LEVEL.
+	// first and third rows change the level.
 	checkRequests(t, m, []requestCase{
 		{"POST", "/api/v1", jsonCall("SET_LOGGING_LEVEL", `{"level":1,"duration":{"nanoseconds":1000}}`), 200, ""},
 		{"POST", "/api/v1", `{"type":"SET_LOGGING_LEVEL"}`, 400, "missing"},
@@ -32,7 +32,7 @@ func TestAuditOfLoggingLevel(t *testing.T) {
 		{"POST", "/logging/toggle?level=9&duration=1secs", "", 400, "at most 3"},
 		{"GET", "/logging/toggle", "", 200, "0"},
 	})
-	if text, err := os.ReadFile(file.Name()); err != nil || strings.Count(string(text), "SET_LOGGING_LEVEL") != 2 {
+	if text, err := os.ReadFile(file.Name()); err != nil || strings.Count(string(text), `"kind":"log-level"`) != 2 {
 		t.Errorf("the audit log is %q, %v, want two changes", text, err)
 	}
 }

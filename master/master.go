@@ -50,6 +50,7 @@ type Deps struct {
 	LogLevel    *loglevel.Level       // the level of Log; nil: clients can't change it
 	LogFile     string                // the file of Log, which clients may read; empty: none
 	Audit       *slog.Logger          // gets a line for each change and each denied request; nil: use Log
+	Trail       guard.Trail           // gets the same entries for the cluster's audit trail; may be nil
 	Contender   Contender             // decides when this master leads; nil: the master always leads, and saves nothing
 	Replica     replica.ReplicaServer // this master's replica of the log; nil: none
 	State       StateServer           // serves variables in the log to other programs; nil: none
@@ -82,6 +83,8 @@ type Deps struct {
 	KeptPorts func() map[ids.FrameworkID][]*v1.Port
 	// Clock returns what is known about the steps of this machine's clock. Each term calls it before its components start. It may be nil.
 	Clock func() clock.Watch
+	// Source is guard.Deps.Source.
+	Source func(*http.Request) string
 	// Metrics returns further series for /metrics. It may be nil.
 	Metrics func(context.Context) []prom.Series
 }
@@ -116,8 +119,6 @@ type Master struct {
 	api       *httpapi.Server // the HTTP API
 	whitelist *whitelist      // nil: the resources of all agents are offered
 
-	separateAudit bool // audit lines go to a logger of their own, not to the master's log
-
 	// Streams.
 	admitter *admitter                       // lets agents register, a few at a time
 	grpc     *grpc.Server                    // the server for agents, and for other programs that call a gRPC service
@@ -133,11 +134,8 @@ func New(cfg Config, d Deps) (*Master, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configure master: %w", err)
 	}
-	separateAudit := d.Audit != nil
-	if !separateAudit {
-		d.Audit = d.Log.With("component", "audit")
-	}
-	guardCfg, guardDeps := cfg.guardConfig(), guard.Deps{Log: d.Log, Audit: d.Audit, Token: tokenVerifier(d.Registrar)}
+	guardCfg := cfg.guardConfig()
+	guardDeps := guard.Deps{Log: d.Log, Audit: d.Audit, Trail: d.Trail, Source: d.Source, Token: tokenVerifier(d.Registrar)}
 	if d.AccessStore != nil {
 		guardCfg.FilesImported = true
 		guardDeps.Cluster = d.AccessStore
@@ -162,7 +160,6 @@ func New(cfg Config, d Deps) (*Master, error) {
 		stuckTimeout:   stuckTimeout,
 		guard:          httpGuard,
 		ledger:         ledger.New(cfg.accountLimits(d.AccessStore != nil)),
-		separateAudit:  separateAudit,
 	}
 	m.advertised = m.advertisedAddr.String()
 	m.toAgents = loop.NewAgentQueues(m.ledger.Shared(ledger.Unsent))
@@ -212,7 +209,7 @@ func New(cfg Config, d Deps) (*Master, error) {
 func (m *Master) newAPI(current func() httpapi.Loop) (*httpapi.Server, error) {
 	c, d := &m.cfg, &m.deps
 	return httpapi.New(httpapi.Config{
-		Advertised: m.advertised, Started: m.started, SeparateAudit: m.separateAudit,
+		Advertised: m.advertised, Started: m.started,
 		Cluster: c.Cluster, Roles: c.Roles, Rates: c.RateLimits,
 	}, httpapi.Deps{
 		Loop: current, Election: m.contender, Guard: m.guard, Ledger: m.ledger, Log: m.log, LogLevel: d.LogLevel, LogFile: d.LogFile,

@@ -161,7 +161,7 @@ func TestSecrets(t *testing.T) {
 		}
 	}
 	// Make sure that the search below does not pass merely because nothing was collected.
-	if !strings.Contains(shown, `"good"`) || !strings.Contains(shown, "PUT_SECRET web/db") {
+	if !strings.Contains(shown, `"good"`) || !strings.Contains(shown, "verb=put kind=secret object=db") {
 		t.Error("the task or the audit line is missing")
 	}
 	for _, value := range []string{"stored-value", "stored-old", "inline-own", "inline-file", "inline-config"} {

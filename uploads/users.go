@@ -14,8 +14,10 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/access/trail"
 	"mezzo/api/errs"
 	"mezzo/api/limits/intake"
+	"mezzo/api/mezzo/audit"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/internal/httpserve"
@@ -267,7 +269,7 @@ func (c *userCall) finishBlob(s *session) error {
 	if err := patiently(c.w, c.r, func(ctx context.Context) error { return s.finish(ctx, d, catalog.Blob{}, "") }); err != nil {
 		return err
 	}
-	c.store.deps.Guard().AuditChange(c.r, fmt.Sprintf("PUT_UPLOAD %s of %q", d, c.owner))
+	c.store.deps.Guard().AuditFrequent(c.r, audit.OK, trail.Owned(audit.Do("push-layer", "image", c.image.Name), c.owner).With("digest", d))
 	c.created(kindBlob, d)
 	return nil
 }
@@ -309,9 +311,14 @@ func (c *userCall) putManifest() error {
 		return err
 	}
 	c.image.Digest = d
-	c.store.deps.Guard().AuditChange(c.r, fmt.Sprintf("PUT_UPLOAD %s of %q", c.image, c.owner))
+	c.store.deps.Guard().Audit(c.r, c.action("push"))
 	c.created(kindManifest, d)
 	return nil
+}
+
+// action describes a change of the call's image for the audit trail.
+func (c *userCall) action(verb string) audit.Action {
+	return trail.Owned(audit.Do(verb, "image", c.image.Name), c.owner).With("tag", c.image.Tag).With("digest", c.image.Digest)
 }
 
 func (c *userCall) remove() error {
@@ -329,7 +336,7 @@ func (c *userCall) remove() error {
 	if err != nil {
 		return err
 	}
-	c.store.deps.Guard().AuditChange(c.r, fmt.Sprintf("REMOVE_UPLOAD %s of %q", c.image, c.owner))
+	c.store.deps.Guard().Audit(c.r, c.action("remove"))
 	respondJSON(c.w, http.StatusAccepted, removed)
 	return nil
 }

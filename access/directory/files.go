@@ -17,6 +17,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"mezzo/api/mezzo/audit"
 )
 
 // Files describes the files of one master.
@@ -47,8 +49,11 @@ func (s *State) Knows(master, loginsSum, rulesSum string) bool {
 	return known && f.RulesSum == rulesSum && (loginsSum == "" || loginsSum == f.LoginsSum)
 }
 
-// Notes describes the result of an Import, in sentences for logs.
-type Notes struct{ Changed, Ignored []string }
+// Notes describes the result of an Import.
+type Notes struct {
+	Changed []audit.Action
+	Ignored []string // sentences for the log
+}
 
 // Import merges the files of a master, and overwrites notes. rules is the valid text of its --acls, or "".
 func Import(master string, f Files, rules string, notes *Notes) Change {
@@ -67,7 +72,7 @@ func Import(master string, f Files, rules string, notes *Notes) Change {
 		case rules == s.fileRules():
 		case edited || s.FileRules == nil:
 			s.FileRules = &rules
-			notes.Changed = append(notes.Changed, "replaced the rules from --acls")
+			notes.Changed = append(notes.Changed, audit.Do("replace", "rule", "").With("file", "--acls"))
 		case !reported && rules != "":
 			notes.Ignored = append(notes.Ignored, "--acls of a new master differs from the cluster's; edit the file to apply it")
 		}
@@ -86,7 +91,7 @@ func (s *State) importLogins(before, after Files, notes *Notes) {
 	for _, name := range slices.Sorted(maps.Keys(before.Logins)) {
 		if _, kept := after.Logins[name]; !kept && s.Accounts[name].Imported != nil {
 			s.remove(name, File)
-			notes.Changed = append(notes.Changed, "removed the account "+name)
+			notes.Changed = append(notes.Changed, audit.Do("remove", "account", name))
 		}
 	}
 	isFirstFile := before.LoginsSum == "" // it may be a copy of any age
@@ -105,12 +110,12 @@ func (s *State) importLogins(before, after Files, notes *Notes) {
 			if known {
 				s.put(name, a)
 			}
-			notes.Changed = append(notes.Changed, "added the account "+name)
+			notes.Changed = append(notes.Changed, audit.Do("add", "account", name))
 		case a.Imported == nil || !listed:
 			notes.Ignored = append(notes.Ignored, "the cluster has another account "+name+"; change it with `mezzo user`")
 		default:
 			s.importEdit(name, old, entry)
-			notes.Changed = append(notes.Changed, "changed the account "+name)
+			notes.Changed = append(notes.Changed, audit.Do("set", "account", name))
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"mezzo/access/directory"
 	"mezzo/access/guesses"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/audit"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/web"
 	"mezzo/internal/httpserve"
@@ -69,7 +70,10 @@ func (l Logins) required(a access.Area) bool {
 // Deps are the dependencies of a Guard.
 type Deps struct {
 	Log   *slog.Logger
-	Audit *slog.Logger // gets a line for each change and each refused request
+	Audit *slog.Logger // gets a line for each entry of the audit trail; nil: Log does
+	Trail Trail        // gets the entries for the cluster's trail; may be nil
+	// Source returns the client's address if a master has passed a request on, and otherwise "". It may be nil.
+	Source func(*http.Request) string
 	// Token verifies a bearer token and returns its caller. If it is nil, tokens are not accepted.
 	Token func(text string) (access.Caller, error)
 	// Cluster provides the cluster's logins and rules. It is nil on a server that has only its own files.
@@ -82,6 +86,7 @@ type Deps struct {
 type Guard struct {
 	cfg         Config
 	deps        Deps
+	lines       *slog.Logger // Deps.Audit, or its default
 	browsers    browserCheck
 	credentials *watchedFile[*access.Credentials] // nil if there is no credentials file
 	rules       *watchedFile[*access.Rules]       // nil unless the ACLs come from a file
@@ -98,6 +103,10 @@ type Guard struct {
 // Errors: errs.Invalid naming the flag.
 func New(cfg Config, d Deps) (*Guard, error) {
 	g := &Guard{cfg: cfg, deps: d, clients: throttle{counter: guesses.New()}, agents: throttle{counter: guesses.New()}}
+	g.lines = d.Audit
+	if d.Audit == nil {
+		g.lines = d.Log.With("component", "audit")
+	}
 	for _, name := range cfg.Hosts {
 		g.browsers.hosts = append(g.browsers.hosts, hostOf(name))
 	}
@@ -164,6 +173,7 @@ func Account(ctx context.Context) string {
 // endpoint p requires. It returns the request with the caller in its context. If a check fails,
 // Enter writes the error response and returns nil.
 func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *http.Request {
+	r = g.withOrigin(r)
 	if err := g.browsers.check(r); err != nil {
 		g.refuse(w, r, access.Caller{}, http.StatusForbidden, err.Error())
 		return nil
@@ -176,6 +186,9 @@ func (g *Guard) Enter(w http.ResponseWriter, r *http.Request, p access.Path) *ht
 	r = g.browsers.markForeignHost(r)
 	c, err := g.Login(r)
 	if err != nil {
+		if name, _, ok := r.BasicAuth(); ok {
+			g.IntendLogin(r, name, "password", "")
+		}
 		g.Unauthorized(w, r, err)
 		return nil
 	}
@@ -330,19 +343,9 @@ func (g *Guard) LogLevel(l *loglevel.Level) http.HandlerFunc {
 			return
 		}
 		if loglevel.Serve(w, r, l) {
-			g.AuditChange(r, "SET_LOGGING_LEVEL")
+			g.AuditLeaderless(r, audit.OK, audit.Do("set", "log-level", "").With("level", r.URL.Query().Get("level")))
 		}
 	}
-}
-
-// AuditChange writes the audit line of a change that the caller of r made.
-func (g *Guard) AuditChange(r *http.Request, what string) {
-	g.deps.Audit.Info("changed", "caller", Caller(r.Context()).String(), "from", remoteHost(r), "what", what)
-}
-
-// AuditLogin writes the audit line of a browser session that c has begun with r.
-func (g *Guard) AuditLogin(r *http.Request, c access.Caller) {
-	g.deps.Audit.Info("changed", "caller", c.String(), "from", remoteHost(r), "what", "log in")
 }
 
 // Unauthorized answers a request whose login is missing or wrong. The status is 401, or 429 after too many wrong logins,
@@ -369,27 +372,15 @@ func (g *Guard) Unauthorized(w http.ResponseWriter, r *http.Request, err error) 
 	g.refuse(w, r, access.Caller{}, http.StatusUnauthorized, errs.Text(err))
 }
 
-// Forbid answers a request that its caller may not make, and writes the audit line.
+// Forbid answers a request that its caller may not make, and records the refusal.
 func (g *Guard) Forbid(w http.ResponseWriter, r *http.Request, format string, args ...any) {
 	g.refuse(w, r, Caller(r.Context()), http.StatusForbidden, fmt.Sprintf(format, args...))
 }
 
-// AuditRefusal writes the audit line of a refusal that the handler reports to the caller itself.
-func (g *Guard) AuditRefusal(r *http.Request, why string) {
-	g.auditRefusal(r, Caller(r.Context()), http.StatusForbidden, why)
-}
-
-// refuse answers a request and writes the audit line.
+// refuse answers a request and records the refusal.
 func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, c access.Caller, status int, why string) {
 	g.auditRefusal(r, c, status, why)
 	httpserve.Refuse(w, status, "%s", why)
-}
-
-// auditRefusal writes the audit line of a refusal. It truncates the texts that the caller controls, because
-// otherwise anybody could fill the disk.
-func (g *Guard) auditRefusal(r *http.Request, c access.Caller, status int, why string) {
-	g.deps.Audit.Warn("refused", "caller", c.String(), "from", remoteHost(r), "method", fmt.Sprintf("%.20s", r.Method),
-		"path", fmt.Sprintf("%.200s", r.URL.Path), "status", status, "why", fmt.Sprintf("%.1000s", why))
 }
 
 // remoteHost returns the client's address without the port.

@@ -2,6 +2,7 @@ package guard
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -12,6 +13,8 @@ import (
 	"mezzo/access"
 	"mezzo/access/guesses"
 	"mezzo/access/password"
+	"mezzo/api/errs"
+	"mezzo/api/mezzo/audit"
 )
 
 // ThrottledError rejects a login because too many logins from its address have failed.
@@ -52,7 +55,15 @@ func (g *Guard) CheckForAgent(r *http.Request, agent string, q password.Question
 	if !q.From.IsValid() || q.From.IsLoopback() { // the client is on the agent's machine
 		q.From = remoteIP(r)
 	}
-	return g.checkPassword(&g.agents, r, guesses.Attempt{From: q.From, Agent: agent, Principal: q.Principal, Secret: q.Secret})
+	c, err := g.checkPassword(&g.agents, r, guesses.Attempt{From: q.From, Agent: agent, Principal: q.Principal, Secret: q.Secret})
+	if err != nil && !errors.Is(err, errs.Unavailable) {
+		// Only a line: the agent writes the entry for the cluster's trail.
+		a := g.loginAction(q.Principal).With("agent", agent)
+		e := audit.Entry{Account: cmp.Or(a.Object, audit.UnknownAccount), From: q.From.String(), Action: a, Outcome: audit.Failed}
+		e.Reason = errs.Text(err)
+		writeLine(g.lines, access.Caller{}.String(), stamped(e))
+	}
+	return c, err
 }
 
 // remoteIP returns the address of r's client. It is zero for all clients without an IP address.

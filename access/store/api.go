@@ -153,9 +153,6 @@ func (a *API) CheckPassword(w http.ResponseWriter, r *http.Request) {
 		respond(w, nil, err)
 		return
 	}
-	if err != nil {
-		a.guard.AuditRefusal(r, fmt.Sprintf("agent %s asked about the account %.254q: %s", agent, q.Principal, errs.Text(err)))
-	}
 	if throttled := (guard.ThrottledError{}); errors.As(err, &throttled) {
 		answer.WaitSeconds = throttled.Seconds
 	}

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 
 	"mezzo/access"
 	"mezzo/access/directory"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/mezzo/audit"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/wire/grant"
 	"mezzo/api/wire/reach"
@@ -63,7 +63,7 @@ func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 	for _, o := range objects {
 		orders = append(orders, access.Order{Principal: c.Principal, Action: access.Action(c.Action), Object: o, Allow: c.Do == accounts.Allow})
 	}
-	what := strings.TrimSpace(fmt.Sprintf("acl %s %s %s %s", c.Do, c.Principal, c.Action, strings.Join(objects, " ")))
+	what := audit.Do(c.Do, "rule", c.Principal).In(teams.Of(c.Principal)).With("action", c.Action).With("objects", objects)
 	var (
 		answer accounts.RuleAnswer
 		err    error
@@ -82,7 +82,7 @@ func (a *API) ChangeRules(w http.ResponseWriter, r *http.Request) {
 	case accounts.Remove:
 		err = a.change(r, directory.RemoveOrders(orders), what)
 	case accounts.RemoveFile:
-		err = a.change(r, directory.RemoveFileRules, "acl remove the rules from --acls")
+		err = a.change(r, directory.RemoveFileRules, audit.Do("remove", "rule", "").With("file", "--acls"))
 	default:
 		err = fmt.Errorf(`"do" is %.20q: want allow, deny, remove or remove_file: %w`, c.Do, errs.Invalid)
 	}

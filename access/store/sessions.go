@@ -9,6 +9,7 @@ import (
 	"mezzo/access/directory"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/audit"
 )
 
 // EndSession makes all machines refuse the browser session of r's caller, or else its login, which would last until expires. It does
@@ -24,5 +25,5 @@ func (a *API) EndSession(r *http.Request, expires time.Time) error {
 	if !a.mayChangeNow("sessions of "+c.Principal, maxLogouts) {
 		return fmt.Errorf("you have logged out too often; try again in a minute: %w", errs.Exhausted)
 	}
-	return a.change(r, directory.EndSession(id, expires), "log out")
+	return a.change(r, directory.EndSession(id, expires), audit.Do("logout", "account", c.Principal))
 }

@@ -18,8 +18,10 @@ import (
 	"mezzo/access"
 	"mezzo/access/authority"
 	"mezzo/access/directory"
+	"mezzo/access/guard"
 	"mezzo/access/password"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/audit"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/cadence"
 	"mezzo/internal/clock/system"
@@ -51,6 +53,7 @@ type Config struct {
 	Credentials string
 	Rules       string // the value of --acls: JSON, a path, or empty
 	Log, Audit  *slog.Logger
+	Trail       guard.Trail // gets the same entries as Audit; may be nil
 	// Restored returns the time of the restore after which the cluster is paused, or the zero time. It may be nil.
 	Restored func() time.Time
 }
@@ -361,7 +364,7 @@ func (st *Store) syncFiles(ctx context.Context) error {
 	return nil
 }
 
-// importFiles merges the files of a master with apply, which is st.commit or st.change, and writes the audit lines.
+// importFiles merges the files of a master with apply, which is st.commit or st.change, and records the changes.
 func (st *Store) importFiles(
 	ctx context.Context, master string, r *filesReport, apply func(context.Context, directory.Change) error,
 ) error {
@@ -370,7 +373,8 @@ func (st *Store) importFiles(
 		return err
 	}
 	for _, what := range r.notes.Changed {
-		st.cfg.Audit.Info("changed", "caller", "the files of master "+master, "what", what)
+		e := audit.Entry{Account: "(files of a master)", From: "local", Action: what.With("master", master), Outcome: audit.OK}
+		guard.AuditEvent(st.cfg.Audit, st.cfg.Trail, e)
 	}
 	st.logIgnored(master, r.notes.Ignored)
 	return nil

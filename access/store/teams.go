@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"mezzo/access"
@@ -15,6 +14,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/mezzo/audit"
 	"mezzo/api/mezzo/teams"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -44,14 +44,13 @@ func (a *API) ChangeTeam(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	members := slices.Compact(slices.Sorted(slices.Values(c.Members)))
-	what := strings.Join(append([]string{"team", c.Do, c.Name}, members...), " ")
+	what := audit.Do(c.Do, "team", c.Name).In(c.Name).With("members", members).With("reuse", c.Reuse)
 	var change directory.Change
 	var err error
 	switch c.Do {
 	case accounts.Add:
 		change = directory.All(directory.AddTeam(c.Name), directory.Join(c.Name, members...))
 		if c.Reuse {
-			what += " --reuse"
 			err = a.forgetRemoved(r.Context(), c.Name)
 		} else {
 			change = directory.All(directory.CheckNewTeam(c.Name), change)

@@ -17,6 +17,7 @@ import (
 	"mezzo/access/password"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/mezzo/audit"
 )
 
 // ListUsers serves GET /users.
@@ -54,7 +55,7 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 		answer accounts.Secret
 		err    error
 	)
-	what := fmt.Sprintf("user %s %s", c.Do, c.Name)
+	what := audit.Do(c.Do, "account", c.Name)
 	switch c.Do {
 	case accounts.Add:
 		l := directory.Login{Level: cmp.Or(access.Level(c.Access), access.Member), Certificate: c.Certificate}
@@ -65,21 +66,18 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 		answer.Teams, teamsErr = firstTeams(a.store.state(), l.Level, c.Teams)
 		err = cmp.Or(err, teamsErr)
 		change = directory.Add(c.Name, l)
-		what += " --access " + string(l.Level)
+		what = what.With("access", l.Level).With("teams", answer.Teams).With("certificate", c.Certificate).With("reuse", c.Reuse)
 		for _, team := range answer.Teams {
 			change = directory.All(change, directory.Join(team, c.Name))
-			what += " --team " + team
 		}
-		if c.Reuse {
-			what += " --reuse"
-		} else {
+		if !c.Reuse {
 			change = directory.All(directory.CheckNewLogin(c.Name, l.Level), change)
 		}
 	case accounts.Set:
 		change = directory.All()
 		if c.Access != "" || c.UnixUser == nil {
 			change = directory.SetLevel(c.Name, access.Level(c.Access))
-			what += " --access " + c.Access
+			what = what.With("access", c.Access)
 		}
 	case accounts.Lock, accounts.Unlock:
 		change = directory.SetLocked(c.Name, c.Do == accounts.Lock)
@@ -90,11 +88,7 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 	}
 	if err == nil && c.UnixUser != nil && (c.Do == accounts.Add || c.Do == accounts.Set) {
 		change = directory.All(change, directory.SetUnixUser(c.Name, *c.UnixUser))
-		if *c.UnixUser == "" {
-			what += " --no-unix-user"
-		} else {
-			what += " --unix-user " + *c.UnixUser
-		}
+		what = what.With("unix_user", c.UnixUser)
 	}
 	if err == nil {
 		err = a.change(r, change, what)
@@ -102,8 +96,8 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 	respond(w, answer, err)
 }
 
-// change applies a caller's change, and writes the audit line.
-func (a *API) change(r *http.Request, c directory.Change, what string) error {
+// change applies a caller's change, and records it in the audit trail.
+func (a *API) change(r *http.Request, c directory.Change, what audit.Action) error {
 	ifCurrent := func(next *directory.State) error {
 		// The change just before this one may have ended the caller's login, and with it the request's context.
 		if err := context.Cause(r.Context()); err != nil {
@@ -117,7 +111,7 @@ func (a *API) change(r *http.Request, c directory.Change, what string) error {
 	if err := a.store.change(ctx, ifCurrent); err != nil {
 		return err
 	}
-	a.guard.AuditChange(r, what)
+	a.guard.Audit(r, what)
 	return nil
 }
 
@@ -149,6 +143,7 @@ func (a *API) ChangePassword(w http.ResponseWriter, r *http.Request) {
 	if !a.hasStore(w) || !decodeCall(w, r, &c) {
 		return
 	}
+	a.guard.Intend(r, audit.Do("passwd", "account", c.Name))
 	caller := guard.Caller(r.Context())
 	if caller.Principal == "" || caller.Principal != c.Name {
 		if !a.guard.Allow(w, r, manageAccess) {
@@ -170,7 +165,7 @@ func (a *API) ChangePassword(w http.ResponseWriter, r *http.Request) {
 	}
 	generated, hash, err := a.hash(r.Context(), c.Secret, old)
 	if err == nil {
-		err = a.change(r, directory.SetSecret(c.Name, hash), "user passwd "+c.Name)
+		err = a.change(r, directory.SetSecret(c.Name, hash), audit.Do("passwd", "account", c.Name))
 	}
 	respond(w, accounts.Secret{Secret: generated, Unchanged: hash == old}, err)
 }

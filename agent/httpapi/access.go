@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 
@@ -63,8 +62,27 @@ var mutatingCalls = []agent.Call_Type{
 }
 
 // authorizeCall reports whether the caller of r may make an operator API call. If not, it writes the
-// error response. Permitted calls that change state are recorded in the audit log.
+// error response. Calls that change state are recorded in the audit trail.
 func (s *Server) authorizeCall(w http.ResponseWriter, r *http.Request, call *agent.Call) bool {
+	return s.authorizeCalls(w, r, call)
+}
+
+// authorizeCalls is like authorizeCall for an action that needs the permissions of further calls. Only the first call gets an entry.
+func (s *Server) authorizeCalls(w http.ResponseWriter, r *http.Request, call *agent.Call, further ...*agent.Call) bool {
+	if !slices.Contains(mutatingCalls, call.GetType()) {
+		return s.mayCall(w, r, call)
+	}
+	action := s.describeCall(r, call)
+	s.Guard.Intend(r, action)
+	if !s.mayCall(w, r, call) || slices.ContainsFunc(further, func(c *agent.Call) bool { return !s.mayCall(w, r, c) }) {
+		return false
+	}
+	s.auditCall(r, action)
+	return true
+}
+
+// mayCall is authorizeCall without the entry of a permitted call.
+func (s *Server) mayCall(w http.ResponseWriter, r *http.Request, call *agent.Call) bool {
 	area := access.Read
 	if slices.Contains(mutatingCalls, call.GetType()) {
 		area = access.Write
@@ -85,17 +103,8 @@ func (s *Server) authorizeCall(w http.ResponseWriter, r *http.Request, call *age
 	if !s.Guard.Allow(w, r, needs...) || !s.authorizeEntry(w, r, call) {
 		return false
 	}
-	if v := call.GetRemoveVolume(); v != nil && !s.allowVolumeChange(w, r, v.GetPrincipal(), v.GetName()) {
-		return false
-	}
-	if area == access.Write {
-		what := call.GetType().String()
-		if len(needs) > 0 && needs[0].Object.Container != "" {
-			what += fmt.Sprintf(" in container %.300s", needs[0].Object.Container)
-		}
-		s.Guard.AuditChange(r, what)
-	}
-	return true
+	v := call.GetRemoveVolume()
+	return v == nil || s.allowVolumeChange(w, r, v.GetPrincipal(), v.GetName())
 }
 
 // grantFor returns what the container or session may use that the caller in ctx launches with call.

@@ -210,7 +210,7 @@ func TestAccess(t *testing.T) {
 	// volume does not exist.
 	remove := `{"type":"REMOVE_VOLUME","remove_volume":{"name":"none","role":"web","principal":"` + owner + `"}}`
 	do(s, http.MethodPost, "/api/v1", http.Header{"Content-Type": {"application/json"}, "Authorization": {ownerAuth}}, []byte(remove))
-	if log := audit.String(); strings.Count(log, "msg=changed") != 1 || !strings.Contains(log, "what=REMOVE_VOLUME") {
+	if log := audit.String(); strings.Count(log, "msg=changed") != 1 || !strings.Contains(log, "verb=remove kind=volume") {
 		t.Errorf("the audit log should have the one change that was allowed:\n%s", log)
 	}
 }

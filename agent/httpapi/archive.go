@@ -23,6 +23,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/audit"
 	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/volumes"
@@ -172,7 +173,7 @@ func (s *Server) exportVolume(w http.ResponseWriter, r *http.Request, v backup.V
 		return err
 	}
 	defer root.Close()
-	s.Guard.AuditChange(r, "exported "+describeVolume(v))
+	s.auditCall(r, onVolume("export", v))
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // its expiry would cancel the request
 	w.Header().Set("Content-Type", "application/gzip")
 	w.Header().Set("Cache-Control", "no-store")
@@ -257,7 +258,7 @@ func (s *Server) importVolume(w http.ResponseWriter, r *http.Request, v backup.V
 		return tarball.UnpackVolume(r.Context(), steadyBody{r, http.NewResponseController(w)}, dir, minFree)
 	})
 	if err == nil {
-		s.Guard.AuditChange(r, "imported "+describeVolume(v))
+		s.Guard.AuditLeaderless(r, audit.OK, onVolume("import", v))
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/audit"
 	"mezzo/internal/tenantfs/files"
 )
 
@@ -131,6 +132,7 @@ func (s *Server) download(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	s.auditCall(r, audit.Do("cp", "file", p.Virtual).With("direction", "out"))
 	return files.Download(w, r, p)
 }
 

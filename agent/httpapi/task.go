@@ -16,6 +16,7 @@ import (
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/audit"
 	"mezzo/api/mezzo/web"
 	"mezzo/api/wire/history"
 	"mezzo/internal/httpserve"
@@ -33,7 +34,9 @@ type namedTask struct {
 	dir       string          // its sandbox; empty if the caller may not read it
 	record    *history.Record // set if only the history knows the task
 	isJob     bool            // its output is a result
+	isElement bool            // it belongs to an array or a gang
 	hasInput  bool            // the task has a stream whose client sends its stdin; not set with record
+	download  audit.Action    // describes a copy of its files, without the path
 }
 
 // findTask returns the newest run of the task that r names.
@@ -52,6 +55,8 @@ func (s *Server) findTask(r *http.Request) (*namedTask, error) {
 	for f, t := range snap.tasks() {
 		if f.Info.GetId().GetValue() == framework && t.Info.GetTaskId().GetValue() == id {
 			found = &namedTask{snap: snap, container: containerOf(f, t), dir: s.sandboxPath(t.Run)}
+			found.download = onTask(copyOut, f.Info.GetPrincipal(), id, t.Info.GetName(), t.Info.GetLabels())
+			found.isElement = labels.Value(t.Info.GetLabels(), labels.Array) != ""
 			found.isJob = labels.IsJob(t.Info.GetLabels())
 			found.hasInput = labels.IsTrue(t.Info.GetLabels(), labels.StreamInput)
 		}
@@ -105,6 +110,9 @@ func (s *Server) recordedTask(r *http.Request, record *history.Record) *namedTas
 		return nil
 	}
 	found := &namedTask{record: record, isJob: labels.IsJob(record.GetTask().GetLabels())}
+	t := record.GetTask()
+	found.isElement = labels.Value(t.GetLabels(), labels.Array) != ""
+	found.download = onTask(copyOut, record.GetPrincipal(), t.GetTaskId().GetValue(), t.GetName(), t.GetLabels())
 	if may(access.AccessSandboxes, cmp.Or(record.GetSandboxUser(), user)) {
 		found.dir = cmp.Or(record.GetSandbox(), "/")
 	}
@@ -179,6 +187,7 @@ func (s *Server) taskFile(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	s.auditCall(r, t.download.With("path", p.Virtual))
 	return files.Download(w, r, p)
 }
 

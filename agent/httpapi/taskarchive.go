@@ -15,6 +15,7 @@ import (
 	"mezzo/agent/sandbox/results"
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/audit"
 	"mezzo/api/mezzo/backup"
 	"mezzo/internal/tasktool"
 	"mezzo/internal/tenantfs/tarball"
@@ -30,6 +31,7 @@ func (s *Server) taskArchive(w http.ResponseWriter, r *http.Request) error {
 	if _, err := s.placeInTask(r, t, "/"); err != nil { // checks the caller's permission
 		return err
 	}
+	s.auditCall(r, t.download.With("path", r.URL.Query().Get("path")))
 	return s.sendArchive(w, r, t, tarball.Options{})
 }
 
@@ -49,6 +51,11 @@ func (s *Server) taskResults(w http.ResponseWriter, r *http.Request) error {
 	}
 	if err := s.Results.Check(t.dir); err != nil || isSet(r.URL.Query(), "check") {
 		return err
+	}
+	if a := t.download.With("path", r.URL.Query().Get("path")); t.isElement {
+		s.Guard.AuditFrequent(r, audit.Allowed, a) // one command fetches thousands
+	} else {
+		s.auditCall(r, a)
 	}
 	return s.sendArchive(w, r, t, tarball.Options{})
 }

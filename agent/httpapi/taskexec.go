@@ -44,7 +44,11 @@ func (s *Server) startExec(w http.ResponseWriter, r *http.Request, call *agent.C
 	if call.GetType() != agent.Call_LAUNCH_NESTED_CONTAINER_SESSION || launch.Detaches(c.GetCommand()) {
 		return fmt.Errorf("expecting a LAUNCH_NESTED_CONTAINER_SESSION that is not detached: %w", errs.Invalid)
 	}
-	if !s.authorizeCall(w, r, call) || input && !s.authorizeCall(w, r, inputCall(c.GetContainerId())) {
+	var further []*agent.Call
+	if input {
+		further = append(further, inputCall(c.GetContainerId()))
+	}
+	if !s.authorizeCalls(w, r, call, further...) {
 		return nil
 	}
 	var sess *session.Session

@@ -8,7 +8,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -364,10 +363,8 @@ func TestExecAccess(t *testing.T) {
 		if code, err := b.exec(t.Context(), s); code != 7 || err != nil {
 			t.Errorf("code %d, %v", code, err)
 		}
-		for _, call := range []string{"LAUNCH_NESTED_CONTAINER_SESSION", "ATTACH_CONTAINER_INPUT"} {
-			if !strings.Contains(audit.String(), fmt.Sprint(call, " in container ", b.task)) {
-				t.Errorf("the audit log lacks %s:\n%s", call, audit.String())
-			}
+		if log := audit.String(); strings.Count(log, "msg=changed") != 1 || !strings.Contains(log, "verb=exec") {
+			t.Errorf("the audit log should have one entry for the command and its input:\n%s", log)
 		}
 	})
 }

@@ -85,7 +85,7 @@ func (s *Server) launchTerminal(r *http.Request) (*session.Session, *session.Rea
 	id := &v1.ContainerID{Value: new("terminal-" + rand.Text()), Parent: t.container}
 	launch := &agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION.Enum(), LaunchNestedContainerSession: terminalOf(id, r.URL.Query())}
 	var refused keptRefusal
-	if !s.authorizeCall(&refused, r, launch) || !s.authorizeCall(&refused, r, inputCall(id)) {
+	if !s.authorizeCalls(&refused, r, launch, inputCall(id)) {
 		return nil, nil, web.Failure{Error: strings.TrimSpace(refused.String()), Status: refused.status}
 	}
 	sess, output, err := s.containers.startSession(r.Context(), launch)

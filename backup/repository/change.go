@@ -9,6 +9,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/lazy"
+	"mezzo/api/mezzo/audit"
 	api "mezzo/api/mezzo/repository"
 )
 
@@ -59,23 +60,23 @@ func checkSchedule(s api.Schedule) error {
 	return nil
 }
 
-// apply makes a change that checkChange has accepted, and returns its line for the audit log.
+// apply makes a change that checkChange has accepted, and returns its description for the audit trail.
 //
 // Errors: errs.Conflict; errs.NotFound.
-func (s *settings) apply(c api.Change, now time.Time) (what string, err error) {
+func (s *settings) apply(c api.Change, now time.Time) (what audit.Action, err error) {
 	s.Failed = time.Time{} // the change may be the fix, so a failed backup is repeated at once
 	switch {
 	case c.Set != nil:
-		return fmt.Sprintf("sent snapshots to %s at %.300s", c.Set.URL, c.Set.Endpoint), s.set(*c.Set)
+		return audit.Do("set", "repository", c.Set.URL).With("endpoint", hostOf(c.Set.Endpoint)), s.set(*c.Set)
 	case c.Unset:
 		s.Current = ""
-		return "sent snapshots to other agents", nil
+		return audit.Do("unset", "repository", ""), nil
 	case c.Forget != "":
-		return fmt.Sprintf("deleted the credentials for %.300s", c.Forget), s.forget(c.Forget)
+		return audit.Do("forget", "repository", c.Forget), s.forget(c.Forget)
 	case c.Import != "":
-		return "imported the key " + api.Fingerprint(c.Import) + " for snapshots", s.adopt(c.Import, now)
+		return audit.Do("import", "snapshot-key", api.Fingerprint(c.Import)), s.adopt(c.Import, now)
 	case c.Kept != "":
-		return fmt.Sprintf("confirmed that the key %.100s for snapshots is kept", c.Kept), s.confirm(c.Kept, now)
+		return audit.Do("confirm", "snapshot-key", c.Kept), s.confirm(c.Kept, now)
 	}
 	if s.Schedule.EverySeconds == 0 {
 		s.Scheduled = now
@@ -83,11 +84,14 @@ func (s *settings) apply(c api.Change, now time.Time) (what string, err error) {
 	s.Schedule = api.Schedule{EverySeconds: c.Backups.EverySeconds, Keep: cmp.Or(c.Backups.Keep, s.Schedule.Keep, api.DefaultKeep)}
 	if s.Schedule.EverySeconds == 0 {
 		s.Error, s.Due = "", false
-		return "switched the scheduled backups of the masters off", nil
+		return audit.Do("unschedule", "backup", ""), nil
 	}
 	s.Due = true
-	return fmt.Sprintf("scheduled a backup of the masters every %v, of which %d are kept", s.every(), s.Schedule.Keep), nil
+	return audit.Do("schedule", "backup", "").With("every", s.every()).With("keep", s.Schedule.Keep), nil
 }
+
+// hostOf returns the host of an endpoint, without the credentials that a URL can contain.
+func hostOf(endpoint string) string { return endpoint[strings.LastIndexByte(endpoint, '@')+1:] }
 
 func (s *settings) set(b api.Setting) error {
 	i := s.bucket(b.URL)

@@ -12,6 +12,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/limits/bounds"
+	"mezzo/api/mezzo/audit"
 	api "mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/teams"
 	"mezzo/internal/httpserve"
@@ -91,7 +92,7 @@ func (s *Server) serveChange(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	var what string
+	var what audit.Action
 	all, err := s.update(r.Context(), func(all *settings) (err error) {
 		what, err = all.apply(c, time.Now().UTC())
 		return err
@@ -99,7 +100,7 @@ func (s *Server) serveChange(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s.deps.Guard().AuditChange(r, what)
+	s.deps.Guard().Audit(r, what)
 	return httpserve.JSON(w, r, all.status(time.Now(), s.survey(all)))
 }
 
@@ -108,13 +109,12 @@ func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) error {
 	if err := readBody(w, r, &request); err != nil {
 		return err
 	}
-	needs, what := adminNeeds, "fetched the cluster's key for snapshots"
+	needs, what := adminNeeds, audit.Do("fetch", "snapshot-key", "").In(request.Team)
 	if request.Team != "" {
 		if _, err := s.deps.Guard().Team(r, request.Team); err != nil {
 			return err
 		}
 		needs = access.VolumeArchive(request.Team, teams.Principal(request.Team)) // the key reveals as much as an export
-		what = "fetched the key for the snapshots of team " + request.Team
 	}
 	if !isOpenRoot(r) && !s.deps.Guard().Allow(w, r, needs...) {
 		return nil
@@ -128,7 +128,7 @@ func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil && !errors.Is(err, errUnchanged) {
 		return err
 	}
-	s.deps.Guard().AuditChange(r, what)
+	s.deps.Guard().Audit(r, what)
 	return httpserve.JSON(w, r, answer)
 }
 

@@ -77,6 +77,7 @@ func PortForwardCommand(d cmdutil.Deps) *cobra.Command {
 			defer l.Close()
 			go f.accept(ctx, l.(*net.TCPListener), port)
 			ports = append(ports, forwardedPort{Local: l.Addr().String(), Port: port})
+			f.ports = append(f.ports, strconv.Itoa(int(port)))
 		}
 		f.announce = func() error {
 			if o.JSON() {
@@ -116,6 +117,7 @@ type portForwarder struct {
 	d        cmdutil.Deps
 	op       *cmdutil.Operator
 	ref      string            // the task, as the user named it
+	ports    []string          // those of the task
 	accepted chan acceptedConn // connections wait here while there is no session
 	announce func() error      // prints the ports, when the first session has started
 
@@ -172,6 +174,7 @@ func (f *portForwarder) session(ctx context.Context) error {
 		return fmt.Errorf("%s now means the unrelated task %s; run the command again to forward to that", f.ref, task.ID)
 	}
 	f.task = task
+	tool.setenv(tasktool.ForwardedPorts, strings.Join(f.ports, ","))
 	return tool.run(ctx, func(stdout io.Reader, stdin io.Writer) error {
 		fromTool := &watchedReader{Reader: stdout, begun: make(chan struct{}), ended: make(chan struct{})}
 		forwarder, err := tasktool.NewForwarder(ctx, fromTool, stdin)

@@ -168,7 +168,7 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 		return err
 	}
 	deps.Contender, deps.Replica = ens, ens.Server(deps.Registrar)
-	deps.Routes = append(deps.Routes, logRoutes(ens, identity.dial, &deps)...)
+	deps.Routes = append(deps.Routes, logRoutes(ens, identity.dial, &l.services)...)
 	deps.Metrics = masterMetrics(identity.certificate(), l.secure.site, ens)
 	deps.Routes = append(deps.Routes, l.service.debugRoute(l.master.WorkDir), descriptionRoute())
 	stopAccessStore, err := startAccessStore(ctx, &l.master, identity.machine, ens, &deps)

@@ -16,12 +16,11 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/access/enroll"
-	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/audit"
 	"mezzo/cli/masterlog"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
-	"mezzo/master"
 	"mezzo/master/ensemble"
 	"mezzo/master/httpapi"
 	"mezzo/replog/paxos"
@@ -29,12 +28,8 @@ import (
 
 // logRoutes returns the paths for `mezzo admin replog` of a master. Followers serve them too, because the status is
 // needed most while no master leads.
-func logRoutes(e *ensemble.Ensemble, credentials []grpc.DialOption, d *master.Deps) []httpapi.Route {
+func logRoutes(e *ensemble.Ensemble, credentials []grpc.DialOption, f *servicesFeature) []httpapi.Route {
 	l := masterlog.Online{Addrs: []string{e.Addr()}, Credentials: credentials}
-	audit := d.Audit
-	if audit == nil {
-		audit = d.Log.With("component", "audit")
-	}
 	status := func(w http.ResponseWriter, r *http.Request) {
 		all, _ := l.Status(r.Context()) // problems are in the rows
 		w.Header().Set("Content-Type", "application/json")
@@ -52,7 +47,11 @@ func logRoutes(e *ensemble.Ensemble, credentials []grpc.DialOption, d *master.De
 			httpserve.Refuse(w, http.StatusConflict, "%s", errs.Text(err))
 			return
 		}
-		audit.Info("masters changed", "caller", guard.Caller(r.Context()).String(), "from", r.RemoteAddr, "add", add, "remove", remove)
+		action := audit.Do("add", "master", add)
+		if add == "" {
+			action = audit.Do("remove", "master", remove)
+		}
+		f.master.Guard().AuditLeaderless(r, audit.OK, action)
 	}
 	return []httpapi.Route{{
 		Path: masterlog.StatusPath, OnFollowers: true, Handler: http.HandlerFunc(status),

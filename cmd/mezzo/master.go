@@ -126,7 +126,7 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 		go deps.Registrar.Follow(ctx, ens.Machines())
 		go ens.Admit(ctx, deps.Registrar)
 	}
-	deps.Routes = append(deps.Routes, logRoutes(ens, identity.dial, &deps)...)
+	deps.Routes = append(deps.Routes, logRoutes(ens, identity.dial, &d.services)...)
 	deps.Metrics = masterMetrics(identity.certificate(), d.secure.site, ens)
 	deps.Routes = append(deps.Routes, d.service.debugRoute(d.cfg.WorkDir), descriptionRoute())
 	d.services.site = d.secure.site

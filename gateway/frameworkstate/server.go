@@ -16,6 +16,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/limits/bounds"
 	"mezzo/api/limits/ledger"
+	"mezzo/api/mezzo/audit"
 	api "mezzo/api/mezzo/frameworkstate"
 	"mezzo/internal/httpserve"
 	"mezzo/replog/state"
@@ -97,7 +98,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, store state.Store
 	if !ok {
 		return fmt.Errorf("the stored state has the version %d, not %d; read it again: %w", stored.Version(), next.Version, errs.Conflict)
 	}
-	s.Master.Guard().AuditChange(r, "stored its framework's state")
+	s.Master.Guard().AuditFrequent(r, audit.OK, audit.Do("put", "framework-state", guard.Caller(r.Context()).Owner()))
 	respond(w, r, stored)
 	return nil
 }

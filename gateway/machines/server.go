@@ -16,6 +16,7 @@ import (
 	"mezzo/access"
 	"mezzo/access/guard"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/audit"
 	api "mezzo/api/mezzo/machines"
 	"mezzo/client/inprocess"
 	"mezzo/internal/httpserve"
@@ -87,8 +88,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, c access.Caller) 
 		if err := p.CheckResults(); err != nil && !loseResults {
 			return fmt.Errorf("%w: %w", err, errs.Conflict)
 		}
-		// The audit lines of the steps lack the caller's address.
-		s.Master.Guard().AuditChange(r, fmt.Sprintf("begin to remove the machine %q", m.ref))
+		s.Master.Guard().AuditLeaderless(r, audit.Allowed,
+			audit.Do("remove", "machine", p.Removal.Machine).With("lose_snapshots", loseSnapshots).With("lose_results", loseResults))
 		if err := m.remove(r.Context(), &p.Removal); err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 // InDirectory returns a command line that enters dir with the permissions of its own user, and then executes argv. Unlike
 // dockerrun.InDirectory, it needs no program of the image.
 func InDirectory(dir string, argv []string) []string {
-	return append([]string{Path, enterVerb, dir}, argv...)
+	return append([]string{Path, EnterVerb, dir}, argv...)
 }
 
 // enter replaces this process with argv, in dir. If that fails, it returns the exit code that env(1) would.

@@ -8,6 +8,8 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,6 +21,10 @@ import (
 
 // MaxConnections is the number of connections that one program forwards at the same time. Further ones wait.
 const MaxConnections = 100
+
+// ForwardedPorts is an environment variable with the only ports that the program forwards, separated by commas. Without it, the
+// program forwards all. The audit trail shows its value.
+const ForwardedPorts = "MEZZO_FORWARDED_PORTS"
 
 // Sizes of buffers. Those of the program count against the task's memory limit.
 const (
@@ -84,7 +90,12 @@ func serveForwarding(in io.Reader, out io.Writer) {
 
 // forwardToPort serves POST /PORT. The bodies of the request and of the response are the two directions of a connection.
 func forwardToPort(w http.ResponseWriter, r *http.Request) {
-	conn, err := dialOwnPort(r.Context(), strings.TrimPrefix(r.URL.Path, "/"))
+	port := strings.TrimPrefix(r.URL.Path, "/")
+	if only := os.Getenv(ForwardedPorts); only != "" && !slices.Contains(strings.Split(only, ","), port) {
+		http.Error(w, "this session forwards only the ports "+only, http.StatusForbidden)
+		return
+	}
+	conn, err := dialOwnPort(r.Context(), port)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return

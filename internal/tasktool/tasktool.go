@@ -32,7 +32,7 @@ const (
 	PackVerb    = "pack"
 	UnpackVerb  = "unpack"
 	ForwardVerb = "forward"
-	enterVerb   = "enter"
+	EnterVerb   = "enter"
 )
 
 // Environment keeps the program small, because it counts against the task's limits. It also overrides the task's own
@@ -60,7 +60,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		err = Unpack(bufio.NewReaderSize(stdin, bufferBytes), args[1], args[2], true /* allLinks */, o)
 	case len(args) == 1 && args[0] == ForwardVerb:
 		serveForwarding(stdin, stdout)
-	case len(args) >= 3 && args[0] == enterVerb:
+	case len(args) >= 3 && args[0] == EnterVerb:
 		return enter(args[1], args[2:], stderr)
 	default:
 		err = fmt.Errorf("unknown arguments %q: upgrade the agent", args)

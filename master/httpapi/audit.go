@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -9,54 +8,39 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"mezzo/access/guard"
+	"mezzo/access/trail"
+	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/mezzo/audit"
 )
 
-// maxAuditBytes is the length at which the text about one call is cut off.
-const maxAuditBytes = 1000
-
-// auditText describes a framework's call for the audit log. It is empty for calls that change no task,
-// reservation or framework. It is also empty if the audit log is part of the master's log, which has a
-// line for each of these changes already.
-func (h *schedulerAPI) auditText(call *scheduler.Call) string {
-	if !h.cfg.SeparateAudit {
-		return ""
+// intend describes an operator's call for the audit trail, before the call is authorized. The result is nil for a read.
+func (h *operatorAPI) intend(r *http.Request, call *master.Call) []audit.Action {
+	actions := trail.OfMasterCall(call, &clusterLookup{loop: h.loop(), account: guard.Account(r.Context())}, h.guard.Policy())
+	if len(actions) > 0 {
+		h.guard.Intend(r, actions[0])
 	}
-	var details []string
-	switch call.GetType() {
-	case scheduler.Call_ACCEPT:
-		for _, op := range call.GetAccept().GetOperations() {
-			details = append(details, op.GetType().String())
-			for _, t := range slices.Concat(op.GetLaunch().GetTaskInfos(), op.GetLaunchGroup().GetTaskGroup().GetTasks()) {
-				details = append(details, t.GetTaskId().GetValue())
-			}
-		}
-		if len(details) == 0 { // an ACCEPT without operations only declines its offers
-			return ""
-		}
-	case scheduler.Call_KILL:
-		details = []string{call.GetKill().GetTaskId().GetValue()}
-	case scheduler.Call_SHUTDOWN:
-		details = []string{call.GetShutdown().GetExecutorId().GetValue()}
-	case scheduler.Call_TEARDOWN, scheduler.Call_UPDATE_FRAMEWORK: // logged without details
-	default:
-		return ""
-	}
-	text := fmt.Sprintf("%s of framework %s", call.GetType(), call.GetFrameworkId().GetValue())
-	if len(details) > 0 {
-		text += fmt.Sprintf(": %.*s", maxAuditBytes, strings.Join(details, " "))
-	}
-	return text
+	return actions
 }
 
-// audit writes up to two lines about a framework's call to the audit log: the description from
-// auditText, and the reasons why parts of the call were denied. An ACCEPT may be allowed only in
-// part; forbidden maps each denied operation or task to the reason.
-func (h *schedulerAPI) audit(r *http.Request, text string, forbidden map[proto.Message]string) {
-	if text != "" {
-		h.guard.AuditChange(r, text)
+// intend is the same for a framework's call, before the core changes it. Call record once the core has accepted the call. An ACCEPT
+// may be allowed only in part; forbidden maps each denied operation or task to the reason.
+func (h *schedulerAPI) intend(r *http.Request, call *scheduler.Call, principal string) (record func(forbidden map[proto.Message]string)) {
+	var action audit.Action
+	var isChange bool
+	if h.guard.IsAudited(r) {
+		action, isChange = trail.OfSchedulerCall(call, principal)
+		h.guard.Intend(r, action)
 	}
-	if len(forbidden) > 0 {
-		h.guard.AuditRefusal(r, strings.Join(slices.Compact(slices.Sorted(maps.Values(forbidden))), "; "))
+	return func(forbidden map[proto.Message]string) {
+		if t := call.GetType(); t == scheduler.Call_SUBSCRIBE || t == scheduler.Call_TEARDOWN {
+			h.guard.AuditLeaderless(r, audit.OK, action)
+		} else if isChange {
+			h.guard.AuditFrequent(r, audit.Allowed, action)
+		}
+		if len(forbidden) > 0 {
+			h.guard.AuditRefusal(r, strings.Join(slices.Compact(slices.Sorted(maps.Values(forbidden))), "; "))
+		}
 	}
 }

@@ -14,14 +14,15 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/codec"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/audit"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )
 
 // authorityChanges maps the operator calls that manage the cluster's certificate authority to their
 // implementations. These calls go to the enroll.Registrar and bypass the core. Each function returns
-// the response (nil for an empty body) and details for the audit log.
-var authorityChanges = map[master.Call_Type]func(context.Context, *enroll.Registrar, *master.Call) (*master.Response, string, error){
+// the response (nil for an empty body).
+var authorityChanges = map[master.Call_Type]func(context.Context, *enroll.Registrar, *master.Call) (*master.Response, error){
 	master.Call_ROTATE_AUTHORITY:  rotateAuthority,
 	master.Call_REVOKE_MACHINE:    revokeMachine,
 	master.Call_ROTATE_JOIN_TOKEN: rotateJoinToken,
@@ -31,18 +32,18 @@ var authorityChanges = map[master.Call_Type]func(context.Context, *enroll.Regist
 // authorized.
 func (h *operatorAPI) changeAuthority(
 	w http.ResponseWriter, r *http.Request, call *master.Call, out codec.Codec,
-	change func(context.Context, *enroll.Registrar, *master.Call) (*master.Response, string, error),
+	change func(context.Context, *enroll.Registrar, *master.Call) (*master.Response, error), actions []audit.Action,
 ) {
 	if h.deps.Registrar == nil {
 		Fail(w, errNoAuthority)
 		return
 	}
-	response, auditText, err := change(r.Context(), h.deps.Registrar, call)
+	response, err := change(r.Context(), h.deps.Registrar, call)
 	if err != nil {
 		Fail(w, err)
 		return
 	}
-	h.guard.AuditChange(r, call.GetType().String()+" "+auditText)
+	h.guard.Audit(r, actions...)
 	if response == nil {
 		w.WriteHeader(http.StatusOK)
 		return
@@ -57,34 +58,34 @@ func (h *operatorAPI) changeAuthority(
 
 var errNoAuthority = fmt.Errorf("there is no certificate authority: this master runs without certificates: %w", errs.Invalid)
 
-func rotateAuthority(ctx context.Context, registrar *enroll.Registrar, call *master.Call) (*master.Response, string, error) {
-	return nil, "", registrar.Rotate(ctx, call.GetRotateAuthority().GetNotice().AsDuration(), call.GetRotateAuthority().GetSkipSilent())
+func rotateAuthority(ctx context.Context, registrar *enroll.Registrar, call *master.Call) (*master.Response, error) {
+	return nil, registrar.Rotate(ctx, call.GetRotateAuthority().GetNotice().AsDuration(), call.GetRotateAuthority().GetSkipSilent())
 }
 
-func revokeMachine(ctx context.Context, registrar *enroll.Registrar, call *master.Call) (*master.Response, string, error) {
+func revokeMachine(ctx context.Context, registrar *enroll.Registrar, call *master.Call) (*master.Response, error) {
 	name := call.GetRevokeMachine().GetMachine()
 	if name == "" {
-		return nil, "", fmt.Errorf("revoke_machine.machine is missing: %w", errs.Invalid)
+		return nil, fmt.Errorf("revoke_machine.machine is missing: %w", errs.Invalid)
 	}
 	s, err := registrar.Revoke(ctx, name)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	s.Revoked = true // s is the machine's state from before the call
 	return &master.Response{
 		Type: master.Response_REVOKE_MACHINE.Enum(), RevokeMachine: &master.Response_RevokeMachine{Machine: showMachine(s)},
-	}, s.Machine.String(), nil
+	}, nil
 }
 
-func rotateJoinToken(ctx context.Context, registrar *enroll.Registrar, call *master.Call) (*master.Response, string, error) {
+func rotateJoinToken(ctx context.Context, registrar *enroll.Registrar, call *master.Call) (*master.Response, error) {
 	kind := authority.Kind(call.GetRotateJoinToken().GetKind())
 	if kind != authority.Agent && kind != authority.Master {
-		return nil, "", fmt.Errorf("rotate_join_token.kind is %q: want agent or master: %w", kind, errs.Invalid)
+		return nil, fmt.Errorf("rotate_join_token.kind is %q: want agent or master: %w", kind, errs.Invalid)
 	}
 	t, err := registrar.RotateToken(ctx, kind)
 	return &master.Response{
 		Type: master.Response_ROTATE_JOIN_TOKEN.Enum(), RotateJoinToken: &master.Response_RotateJoinToken{Token: proto.String(t.String())},
-	}, string(kind), err
+	}, err
 }
 
 // getAuthority answers the GET_AUTHORITY call.

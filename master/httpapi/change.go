@@ -11,6 +11,7 @@ import (
 	"mezzo/api/limits/intake"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/audit"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )
@@ -50,6 +51,7 @@ var stateChanges = map[master.Call_Type]struct {
 func (h *operatorAPI) change(w http.ResponseWriter, r *http.Request, call *master.Call, parseErr error) {
 	c, err := stateChanges[call.GetType()], parseErr
 	var ev core.Event
+	var actions []audit.Action
 	if err == nil {
 		err = bounds.CheckFields(call)
 	}
@@ -57,6 +59,7 @@ func (h *operatorAPI) change(w http.ResponseWriter, r *http.Request, call *maste
 		ev, err = c.event(call)
 	}
 	if err == nil {
+		actions = h.intend(r, call)
 		if !h.mayCall(w, r, call) {
 			return
 		}
@@ -69,8 +72,8 @@ func (h *operatorAPI) change(w http.ResponseWriter, r *http.Request, call *maste
 	case err != nil:
 		Fail(w, err)
 	default:
-		h.guard.AuditChange(r, call.GetType().String())
 		h.loop().DropView() // so that the caller's next read sees the change
+		h.guard.Audit(r, actions...)
 		w.WriteHeader(c.successStatus)
 	}
 }

@@ -71,15 +71,19 @@ func (h *operatorAPI) serve(w http.ResponseWriter, r *http.Request) {
 		Fail(w, err)
 		return
 	}
-	if !h.secrets.setDefaultOwner(w, r, call) || !h.mayCall(w, r, call) {
+	if !h.secrets.setDefaultOwner(w, r, call) {
+		return
+	}
+	actions := h.intend(r, call)
+	if !h.mayCall(w, r, call) {
 		return
 	}
 	if change, ok := authorityChanges[call.GetType()]; ok {
-		h.changeAuthority(w, r, call, responseCodec, change)
+		h.changeAuthority(w, r, call, responseCodec, change, actions)
 		return
 	}
 	if isSecretChange(call) {
-		h.secrets.changeSecret(w, r, call)
+		h.secrets.changeSecret(w, r, call, actions)
 		return
 	}
 	if call.GetType() == master.Call_SET_LOGGING_LEVEL {
@@ -87,7 +91,7 @@ func (h *operatorAPI) serve(w http.ResponseWriter, r *http.Request) {
 			Fail(w, err)
 			return
 		}
-		h.guard.AuditChange(r, call.GetType().String())
+		h.guard.Audit(r, actions...)
 		return
 	}
 	if call.GetType() == master.Call_SUBSCRIBE {

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 
@@ -78,6 +77,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		Fail(w, h.loop().Call(guard.Account(r.Context()), core.SchedulerCall{Stream: stream, Call: call, Unchecked: true}, nil))
 		return
 	}
+	record := h.intend(r, call, framework.(subscriber).principal)
 	// forbidden holds the denied tasks and operations of an ACCEPT; the core applies the others.
 	forbidden, ok := h.maySendCall(w, r, framework.(subscriber), call)
 	if !ok || !h.compile(w, r, &event) {
@@ -88,7 +88,6 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 	// Move secret values out of the call, because the core must not see them. Tasks whose secrets
 	// are denied, missing or invalid become forbidden too.
 	values, err := h.secrets.takeSecrets(r, f.ownerFor(guard.Caller(r.Context())), &event, inFlight.Charge)
-	auditText := h.auditText(call) // before the core changes the call
 	if err == nil {
 		// creators are the principals whose persistent volumes the caller may use.
 		policy, caller := h.guard.Policy(), guard.Caller(r.Context())
@@ -109,7 +108,7 @@ func (h *schedulerAPI) serve(w http.ResponseWriter, r *http.Request) {
 		Fail(w, err)
 		return
 	}
-	h.audit(r, auditText, event.Forbidden)
+	record(event.Forbidden)
 	if call.GetType() == scheduler.Call_UPDATE_FRAMEWORK {
 		w.WriteHeader(http.StatusOK)
 		return
@@ -164,6 +163,7 @@ func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, event c
 		return
 	}
 	info := event.Call.GetSubscribe().GetFrameworkInfo()
+	record := h.intend(r, event.Call, info.GetPrincipal())
 	if !h.maySubscribe(w, r, info) || !h.compile(w, r, &event) {
 		return
 	}
@@ -196,7 +196,7 @@ func (h *schedulerAPI) subscribe(w http.ResponseWriter, r *http.Request, event c
 	}
 	h.calls.subscribers.Store(id, framework)
 	defer h.calls.subscribers.Delete(id)
-	h.audit(r, fmt.Sprintf("SUBSCRIBE of framework %.100q", info.GetName()), nil)
+	record(nil)
 	inFlight.Done()
 	defer unsubscribe()
 	w.Header().Set(streamHeader, string(id))

@@ -17,6 +17,7 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
+	"mezzo/api/mezzo/audit"
 	"mezzo/api/mezzo/teams"
 	stored "mezzo/api/wire/registry"
 	"mezzo/master/core"
@@ -281,7 +282,7 @@ func isSecretChange(c *master.Call) bool {
 }
 
 // changeSecret answers PUT_SECRET, PUT_SECRETS and REMOVE_SECRET. The call must already be authorized.
-func (h *secretStore) changeSecret(w http.ResponseWriter, r *http.Request, call *master.Call) {
+func (h *secretStore) changeSecret(w http.ResponseWriter, r *http.Request, call *master.Call, actions []audit.Action) {
 	puts, isRemoval := call.GetPutSecrets(), call.GetType() == master.Call_REMOVE_SECRET
 	if call.GetType() == master.Call_PUT_SECRET {
 		puts = []*master.Call_PutSecret{call.GetPutSecret()}
@@ -308,9 +309,7 @@ func (h *secretStore) changeSecret(w http.ResponseWriter, r *http.Request, call 
 		Fail(w, err)
 		return
 	}
-	for _, id := range ids {
-		h.guard.AuditChange(r, fmt.Sprintf("%s %s", call.GetType(), id))
-	}
+	h.guard.Audit(r, actions...)
 	w.WriteHeader(http.StatusOK)
 }
 

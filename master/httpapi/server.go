@@ -25,12 +25,11 @@ import (
 
 // Config holds the master's settings that the API applies or shows.
 type Config struct {
-	Advertised    string         // the address by which others reach this master, "ip:port"
-	Started       time.Time      // when this master was created
-	Cluster       string         // human-readable name of the cluster
-	Roles         []string       // the roles that frameworks may use; empty: all
-	Rates         *v1.RateLimits // how many calls frameworks may send; nil: any number
-	SeparateAudit bool           // audit lines go to a logger of their own, not to the master's log
+	Advertised string         // the address by which others reach this master, "ip:port"
+	Started    time.Time      // when this master was created
+	Cluster    string         // human-readable name of the cluster
+	Roles      []string       // the roles that frameworks may use; empty: all
+	Rates      *v1.RateLimits // how many calls frameworks may send; nil: any number
 }
 
 // Deps holds what the master provides to its API. Loop, Guard, Ledger and Log are required.

@@ -11,6 +11,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/limits/intake"
+	"mezzo/api/mezzo/audit"
 	"mezzo/api/mezzo/refusal"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/sites"
@@ -221,6 +222,7 @@ func (h *handler) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun
 	}
 	defer done()
 	scope := api.Scope{Team: s.Team, Project: s.Project.Name}
+	h.intend(r, audit.Do("up", "project", scope.Project).In(s.Team))
 	if err := h.authorize(r, &scope, access.ManageServices); err != nil {
 		return nil, err
 	}
@@ -235,7 +237,7 @@ func (h *handler) serveSubmission(w http.ResponseWriter, r *http.Request, dryRun
 		plan.Warnings = append(plan.Warnings, placement.Unschedulable(&s.Project, h.Observer.Agents(r.Context()))...)
 	}
 	if err == nil && !dryRun {
-		h.audit(r, "submit", plan)
+		h.deps.Guard.Audit(r, withPlan(audit.Do("up", "project", scope.Project), plan))
 	}
 	if err == nil && dryRun && plan.Revision == 0 {
 		plan.Warnings = append(plan.Warnings, h.Tenants.Namesakes(r.Context(), guard.Caller(r.Context()), scope)...)
@@ -250,6 +252,7 @@ func (h *handler) serveCommand(w http.ResponseWriter, r *http.Request) (any, err
 		return nil, err
 	}
 	defer done()
+	h.intend(r, ofCommand(command))
 	if err := h.authorize(r, &command.Scope, access.ManageServices); err != nil {
 		return nil, err
 	}
@@ -258,22 +261,7 @@ func (h *handler) serveCommand(w http.ResponseWriter, r *http.Request) (any, err
 	}
 	plan, err := h.Tenants.Command(r.Context(), guard.Caller(r.Context()), command)
 	if err == nil && !command.DryRun {
-		h.audit(r, strings.TrimSpace(fmt.Sprintf("%s %.200s", command.Verb, command.Volume)), plan)
+		h.deps.Guard.Audit(r, withPlan(ofCommand(command), plan))
 	}
 	return plan, err
-}
-
-// audit writes the audit line of a change.
-func (h *handler) audit(r *http.Request, what string, p api.Plan) {
-	var changed []string
-	for _, c := range p.Changes {
-		if c.Action != api.Unchanged {
-			changed = append(changed, c.Service)
-		}
-	}
-	for _, d := range p.Snapshots {
-		changed = append(changed, "(snapshots of "+d.Field+")")
-	}
-	h.deps.Guard.AuditChange(r, fmt.Sprintf("%s in project %s of team %s, revision %d; services: %.1000s",
-		what, p.Project, p.Team, p.Revision, strings.Join(changed, " ")))
 }

@@ -12,6 +12,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/limits/intake"
+	"mezzo/api/mezzo/audit"
 	api "mezzo/api/mezzo/services"
 	"mezzo/client/inprocess"
 	"mezzo/orchestrator/tenant"
@@ -24,7 +25,8 @@ func (h *handler) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) 
 		return nil, err
 	}
 	defer done()
-	scope := api.Scope{Team: s.Team}
+	scope, action := api.Scope{Team: s.Team}, audit.Do("run", "job", s.ID).In(s.Team).With("name", s.Job.Name)
+	h.intend(r, action)
 	if err := h.authorize(r, &scope, access.ManageServices); err != nil {
 		return nil, err
 	}
@@ -33,7 +35,7 @@ func (h *handler) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) 
 	}
 	job, known, err := h.Tenants.SubmitJob(r.Context(), guard.Caller(r.Context()), scope.Team, &s)
 	if err == nil && !known && !s.DryRun {
-		h.deps.Guard.AuditChange(r, fmt.Sprintf("run %s in team %s", s.ID, scope.Team))
+		h.deps.Guard.AuditJob(r, action.In(scope.Team))
 	}
 	return job, err
 }
@@ -138,6 +140,7 @@ func (h *handler) serveOneOffKill(w http.ResponseWriter, r *http.Request) (any, 
 		return nil, fmt.Errorf("the grace period can't be negative: %w", errs.Invalid)
 	}
 	k.ID, _ = api.JobOf(k.ID)
+	h.intend(r, audit.Do("kill", "job", k.ID).In(k.Team))
 	if k.Team, err = h.teamOfJobs(r, k.Team, access.ManageServices); err != nil {
 		return nil, err
 	}
@@ -147,7 +150,7 @@ func (h *handler) serveOneOffKill(w http.ResponseWriter, r *http.Request) (any, 
 		job, err = h.Tenants.DiscardJobs(r.Context(), guard.Caller(r.Context()), k)
 	}
 	if err == nil {
-		h.deps.Guard.AuditChange(r, fmt.Sprintf("kill %s in team %s", job.ID, job.Team))
+		h.deps.Guard.AuditJob(r, audit.Do("kill", "job", job.ID).In(job.Team))
 	}
 	return job, err
 }
@@ -165,8 +168,7 @@ func (h *handler) serveOneOffChange(w http.ResponseWriter, r *http.Request) (any
 	}
 	job, err := h.Tenants.ChangeJob(r.Context(), guard.Caller(r.Context()), team, &req)
 	if err == nil {
-		text, _ := json.Marshal(req) // it has no type that could fail
-		h.deps.Guard.AuditChange(r, fmt.Sprintf("change %s in team %s: %.1000s", job.ID, job.Team, text))
+		h.deps.Guard.AuditJob(r, ofJobChange(req).In(team))
 	}
 	return job, err
 }
@@ -189,7 +191,7 @@ func (h *handler) serveQueueDefaults(w http.ResponseWriter, r *http.Request) (an
 		return nil, err
 	}
 	if err = h.Tenants.SetQueueDefaults(r.Context(), d); err == nil {
-		h.deps.Guard.AuditChange(r, fmt.Sprintf("queue defaults --preemptible=%t in team %s", d.Preemptible, d.Team))
+		h.deps.Guard.Audit(r, audit.Do("set", "queue-defaults", d.Team).In(d.Team).With("preemptible", &d.Preemptible))
 	}
 	return d, err
 }
@@ -207,7 +209,7 @@ func (h *handler) serveOneOffRetry(w http.ResponseWriter, r *http.Request) (any,
 	}
 	answer, err := h.Tenants.RetryJobs(r.Context(), guard.Caller(r.Context()), request)
 	if err == nil {
-		h.deps.Guard.AuditChange(r, fmt.Sprintf("retry %s in team %s; %d jobs or arrays wait again", request.ID, request.Team, len(answer.Jobs)))
+		h.deps.Guard.AuditJob(r, audit.Do("retry", "job", request.ID).In(request.Team).With("jobs", len(answer.Jobs)))
 	}
 	return answer, err
 }

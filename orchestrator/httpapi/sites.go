@@ -11,6 +11,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/limits/intake"
+	"mezzo/api/mezzo/audit"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/sites"
 )
@@ -50,7 +51,7 @@ func (h *handler) serveSiteRelease(w http.ResponseWriter, r *http.Request) (any,
 	if err := h.Names.Release(team, request.Name); err != nil {
 		return nil, err
 	}
-	h.deps.Guard.AuditChange(r, fmt.Sprintf("release the host name %s of team %s", request.Name, team))
+	h.deps.Guard.Audit(r, audit.Do("release", "site", request.Name).In(team))
 	return request, nil
 }
 
@@ -76,7 +77,7 @@ func (h *handler) serveSiteCertificate(w http.ResponseWriter, r *http.Request) (
 	if u.Chain == "" {
 		verb = "remove"
 	}
-	h.deps.Guard.AuditChange(r, fmt.Sprintf("%s the certificate of %s in team %s", verb, u.Name, u.Team))
+	h.deps.Guard.Audit(r, audit.Do(verb, "certificate", u.Name).In(u.Team))
 	return h.Names.List(func(team string) bool { return team == u.Team }), nil
 }
 

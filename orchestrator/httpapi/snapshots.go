@@ -59,7 +59,7 @@ func (h *handler) serveSnapshotCommand(w http.ResponseWriter, r *http.Request) (
 	}
 	answer, what, err := h.Tenants.CommandSnapshots(r.Context(), guard.Caller(r.Context()), scope.Team, command)
 	if err == nil && what != "" {
-		h.deps.Guard.AuditChange(r, what+" in team "+scope.Team)
+		h.deps.Guard.Audit(r, ofSnapshotCommand(command, scope.Team, what)...)
 	}
 	answer.Team = scope.Team
 	return answer, err

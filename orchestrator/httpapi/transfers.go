@@ -146,7 +146,7 @@ func (h *handler) startTransfers(
 		one.Team = team
 		answer.Transfers = append(answer.Transfers, one)
 		if !req.DryRun && one.ID != "" {
-			h.deps.Guard.AuditChange(r, fmt.Sprintf("%.1000s in team %s", tenant.DescribeTransfer(one), team))
+			h.deps.Guard.Audit(r, ofTransfer(string(one.Kind), one)...)
 		}
 	}
 	answer.Notes = append(answer.Notes, result.Notes...)
@@ -169,6 +169,6 @@ func (h *handler) serveTransferCancel(w http.ResponseWriter, r *http.Request) (a
 		return nil, err
 	}
 	ended.Team = scope.Team
-	h.deps.Guard.AuditChange(r, fmt.Sprintf("cancel the %.1000s in team %s", tenant.DescribeTransfer(ended), scope.Team))
+	h.deps.Guard.Audit(r, ofTransfer("cancel-"+string(ended.Kind), ended)...)
 	return api.Transfers{Transfers: []api.Transfer{ended}}, nil
 }

@@ -20,6 +20,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/limits/intake"
+	"mezzo/api/mezzo/audit"
 	"mezzo/orchestrator/pods/history"
 	"mezzo/orchestrator/pods/object"
 	"mezzo/orchestrator/pods/translate"
@@ -98,11 +99,11 @@ func (q *request) apply(k object.Key, decide func(*history.Revision) (*history.R
 		decided.Text = object.Encode(decided.Object)
 		return decided, nil
 	}
-	what := fmt.Sprintf("%s %s/%s in team %s", q.r.Method, k.Kind.Resource(), k.Name, q.team)
+	what := audit.Do(strings.ToLower(q.r.Method), strings.TrimSuffix(k.Kind.Resource(), "s"), k.Name).In(q.team)
 	if q.driver != nil {
-		what += ", with the token of pod " + q.driver.pod.Metadata.Name
+		what = what.With("by_pod", q.driver.pod.Metadata.Name)
 	}
-	q.term.guard.AuditChange(q.r, what)
+	q.term.guard.AuditJob(q.r, what)
 	return latest, nil
 }
 

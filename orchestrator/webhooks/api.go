@@ -17,6 +17,7 @@ import (
 	"mezzo/api/lazy"
 	"mezzo/api/limits/bounds"
 	"mezzo/api/limits/intake"
+	"mezzo/api/mezzo/audit"
 	api "mezzo/api/mezzo/webhooks"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
@@ -155,7 +156,7 @@ func (t *term) serveAddition(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !shown.Unchanged {
-		t.master.Guard().AuditChange(r, "added the webhook "+a.Name+" of team "+name)
+		t.master.Guard().Audit(r, audit.Do("add", "webhook", a.Name).In(name))
 	}
 	return httpserve.JSON(w, r, shown)
 }
@@ -288,10 +289,10 @@ func (t *term) serveSelection(w http.ResponseWriter, r *http.Request, path strin
 	}
 	switch path {
 	case api.RemovePath:
-		t.master.Guard().AuditChange(r, "removed the webhook "+sel.Name+" of team "+name)
+		t.master.Guard().Audit(r, audit.Do("remove", "webhook", sel.Name).In(name))
 	case api.AdoptPath:
 		one.watch()
-		t.master.Guard().AuditChange(r, "adopted the webhook "+sel.Name+" of team "+name)
+		t.master.Guard().Audit(r, audit.Do("adopt", "webhook", sel.Name).In(name))
 	default:
 		if err := one.admitTest(r.Context()); err != nil {
 			return err

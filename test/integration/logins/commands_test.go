@@ -58,8 +58,9 @@ func testCommands(t *testing.T, c cluster) {
 
 	log := c.Daemon.Log()
 	for _, want := range []string{
-		`what="user add ann --access operator --team default"`, `what="acl allow spark use_host files paths"`,
-		`caller=ann from=127.0.0.1 what="user passwd ann"`,
+		`details.access=operator details.teams=default what="add account ann"`,
+		`details.action=use_host details.objects=files,paths what="allow rule spark"`,
+		`caller=ann from=127.0.0.1 account=ann team="" verb=passwd kind=account object=ann`,
 	} {
 		if !strings.Contains(log, want) {
 			t.Errorf("the audit log lacks %s", want)
