@@ -4,6 +4,7 @@ import (
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"slices"
 	"strings"
 )
 
@@ -163,7 +164,7 @@ var masterCalls = map[master.Call_Type]masterCall{
 		return names
 	}),
 	master.Call_UPDATE_QUOTA: onRoles(UpdateQuotas, func(c *master.Call) (names []string) {
-		for _, q := range c.GetUpdateQuota().GetQuotaConfigs() {
+		for _, q := range slices.Concat(c.GetUpdateQuota().GetQuotaConfigs(), c.GetUpdateQuota().GetExpectedConfigs()) {
 			names = append(names, q.GetRole())
 		}
 		return names

@@ -34,6 +34,9 @@ func (a *Allocator) SetQuotas(quotas map[string]Quota, force bool) error {
 // read it until the next call to the allocator, and must not change it.
 func (a *Allocator) Quotas() *quota.Ledger { return a.ledger }
 
+// Capacity returns the amounts that all guarantees together may not exceed without force. The caller must not change them.
+func (a *Allocator) Capacity() resources.Quantities { return a.capacity }
+
 // FreeUnreserved returns the free, unreserved and non-revocable resources of all agents
 // that are not on hold.
 func (a *Allocator) FreeUnreserved() resources.Quantities {

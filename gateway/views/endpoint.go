@@ -43,7 +43,7 @@ func endpointAt(path string) *endpoint {
 	case "attention":
 		return &endpoint{parameters: "limit", shared: ifSeesAllFiles, answer: withExternalState((*catalog.Catalog).Attention)}
 	case "search":
-		return &endpoint{parameters: "q limit", shared: ifSeesAll, answer: withExternalState((*catalog.Catalog).Search)}
+		return &endpoint{parameters: "q limit", shared: ifSeesAll, answer: (*call).search}
 	case "map":
 		return &endpoint{shared: (*catalog.Catalog).SeesAllAgents, answer: infallible((*catalog.Catalog).Map)}
 	case "map/layout":
@@ -61,7 +61,7 @@ func endpointAt(path string) *endpoint {
 	case "frameworks":
 		return list("role ref prefix external", fromCatalog((*catalog.Catalog).Frameworks))
 	case "roles":
-		return list("", fromCatalog((*catalog.Catalog).Roles))
+		return list("teams", fromCatalog((*catalog.Catalog).Roles))
 	case "volumes":
 		return list("id agent role team for_team project", (*call).volumes)
 	case "masters":
@@ -76,6 +76,8 @@ func endpointAt(path string) *endpoint {
 		return detail(fromCatalog((*catalog.Catalog).Framework))
 	case "role":
 		return detail(fromCatalog((*catalog.Catalog).Role))
+	case "quota-plan":
+		return &endpoint{parameters: "id guarantees limits", needsID: true, answer: fromCatalog((*catalog.Catalog).QuotaPlan)}
 	case "explain":
 		return &endpoint{parameters: "id role agent", needsID: true, answer: (*call).explain}
 	case "history":

@@ -51,6 +51,7 @@ func parseRequest(text string) (*request, error) {
 	if slices.Contains([]string{
 		services.Path, services.VersionsPath, services.ReleasesPath, services.RunsPath, services.VolumesPath, services.SnapshotsPath,
 		services.OneOffQueuePath, services.OneOffHistoryPath, services.OneOffEndsPath, services.OneOffNextPath,
+		services.OneOffKillPlanPath, services.OneOffQueuesPath,
 	}, path) {
 		return r, nil
 	}
@@ -70,6 +71,7 @@ func parseRequest(text string) (*request, error) {
 		ID:     values.Get("id"), Task: values.Get("task"), Agent: values.Get("agent"), Framework: values.Get("framework"),
 		Role: values.Get("role"), Principal: values.Get("principal"), Project: values.Get("project"), Service: values.Get("service"),
 		Ref: values.Get("ref"), Name: values.Get("name"), Prefix: values.Get("prefix"), Team: values.Get("team"), ForTeam: values.Get("for_team"),
+		Guarantees: values.Get("guarantees"), Limits: values.Get("limits"),
 	}
 	if len(r.query.Words) > maxWords || len(r.query.States) > 2*maxWords {
 		return nil, fmt.Errorf("q may have %d words, and state %d values: %w", maxWords, 2*maxWords, errs.Invalid)
@@ -80,7 +82,7 @@ func parseRequest(text string) (*request, error) {
 		}
 	}
 	if err := cmp.Or(parseFlag(values, "archive", &r.archive), parseFlag(values, "current", &r.current),
-		parseFlag(values, "external", &r.query.External), parseFlag(values, "fold", &r.query.Fold),
+		parseFlag(values, "external", &r.query.External), parseFlag(values, "fold", &r.query.Fold), parseFlag(values, "teams", &r.query.Teams),
 		parseTime(values, "since", &r.query.Since), parseTime(values, "records_since", &r.recordsSince)); err != nil {
 		return nil, err
 	}

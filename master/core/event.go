@@ -118,6 +118,8 @@ type (
 		Quotas map[string]allocator.Quota
 		Force  bool                // allows guarantees above the cluster's capacity, and limits below current consumption
 		Before policy.Precondition // whether the roles must, or must not, already have a quota
+		// Expected has the quotas that some roles must have now. Otherwise the Reply is errs.Conflict, even with Force.
+		Expected map[string]allocator.Quota
 	}
 
 	// SetWeights changes the weights of several roles atomically.

@@ -46,6 +46,9 @@ func (c *Core) setQuotas(ev SetQuotas) error {
 	if err := c.policy.CheckQuotaRoles(ev.Quotas, ev.Before); err != nil {
 		return err
 	}
+	if err := c.alloc.Quotas().CheckUnchanged(ev.Expected); err != nil {
+		return err
+	}
 	c.gangs.Release(c.now)
 	for id := range c.agents { // The order does not matter.
 		c.vacancies.Yield(id)

@@ -39,6 +39,7 @@ type Snapshot struct {
 	Machines    []maintenance.MachineView       // the machines of Schedule, in its order
 	Quotas      []QuotaView                     // the roles that have quota, sorted by name
 	Consumed    map[string]resources.Quantities // quota consumption by role, including its descendants
+	Capacity    resources.Quantities            // what all guarantees together may not exceed without force
 	Borrowing   map[string]resources.Quantities // the same for revocable resources, which count against a limit separately
 	Weights     map[string]policy.Weight        // each role's weight, unless it is policy.DefaultWeight
 	Shares      []allocator.Share               // the shares of the roles that have frameworks
@@ -84,6 +85,7 @@ func (c *Core) Snapshot() *Unsorted {
 		Operations:  c.operations.All(),
 		Quotas:      c.quotaViews(),
 		Consumed:    c.alloc.Quotas().AllConsumed(),
+		Capacity:    c.alloc.Capacity(),
 		Borrowing:   c.alloc.Revocable().Quotas().AllConsumed(),
 		Weights:     c.policy.Weights(),
 		Schedule:    c.schedule.Windows(),

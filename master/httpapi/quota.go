@@ -26,8 +26,18 @@ func updateQuota(call *master.Call) (core.Event, error) {
 	if call.UpdateQuota == nil {
 		return nil, fmt.Errorf("update_quota is missing: %w", errs.Invalid)
 	}
+	quotas, err := parseQuotas(call.GetUpdateQuota().GetQuotaConfigs())
+	if err != nil {
+		return nil, err
+	}
+	expected, err := parseQuotas(call.GetUpdateQuota().GetExpectedConfigs())
+	return core.SetQuotas{Quotas: quotas, Expected: expected, Force: call.GetUpdateQuota().GetForce()}, err
+}
+
+// parseQuotas returns the quotas of configs, by role.
+func parseQuotas(configs []*quota.QuotaConfig) (map[string]allocator.Quota, error) {
 	quotas := map[string]allocator.Quota{}
-	for _, c := range call.GetUpdateQuota().GetQuotaConfigs() {
+	for _, c := range configs {
 		if _, duplicate := quotas[c.GetRole()]; duplicate {
 			return nil, fmt.Errorf("role %q is named twice: %w", c.GetRole(), errs.Invalid)
 		}
@@ -41,7 +51,7 @@ func updateQuota(call *master.Call) (core.Event, error) {
 		}
 		quotas[c.GetRole()] = allocator.Quota{Guarantee: guarantee, Limit: limit}
 	}
-	return core.SetQuotas{Quotas: quotas, Force: call.GetUpdateQuota().GetForce()}, nil
+	return quotas, nil
 }
 
 // parseAmounts converts the guarantees or limits of a QuotaConfig to quantities. Zero amounts are

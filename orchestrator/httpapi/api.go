@@ -39,6 +39,14 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		}}, true
 	case api.CommandPath:
 		return endpoint{http.MethodPost, (*handler).serveCommand}, true
+	case api.CommandsPath:
+		return endpoint{http.MethodGet, (*handler).serveCommands}, true
+	case api.OneOffKillPlanPath:
+		return endpoint{http.MethodGet, (*handler).serveKillPlan}, true
+	case api.OneOffQueuesPath:
+		return endpoint{http.MethodGet, (*handler).serveQueues}, true
+	case api.OneOffSearchPath:
+		return endpoint{http.MethodGet, (*handler).serveJobSearch}, true
 	case api.VerdictPath:
 		return endpoint{http.MethodPost, (*handler).serveVerdict}, true
 	case api.TransfersPath:

@@ -176,7 +176,7 @@ var masterRows = []row{
 		Call.RevokeMachine.machine`},
 	{text(FilePath), `Call.ListFiles.path Call.ReadFile.path`},
 	{list(1000), `Call.ReserveResources.resources Call.ReserveResources.source Call.CreateVolumes.volumes`},
-	{list(10_000), `Call.UpdateWeights.weight_infos Call.UpdateQuota.quota_configs Call.put_secrets`},
+	{list(10_000), `Call.UpdateWeights.weight_infos Call.UpdateQuota.quota_configs Call.UpdateQuota.expected_configs Call.put_secrets`},
 	{list(50_000), `Call.StartMaintenance.machines Call.StopMaintenance.machines Call.GetHistory.agent_ids`},
 	{checkedApart(1000), `Call.UnreserveResources.resources Call.DestroyVolumes.volumes`}, // see Offer.Operation.Unreserve
 }

@@ -15,6 +15,7 @@ const typeScriptPath = "../../../ui/src/api/services.ts"
 
 // webTypes lists the types of package services that the web UI sends or receives. The types that they contain are generated too.
 var webTypes = []string{
+	"ArrayEnds", "Commands", "KillPlan", "Queues",
 	"Catalogue", "Command", "DrainPlan", "Event", "Failure", "JobHistory", "NextSteps", "Plan", "Queue", "Release", "Run", "Status",
 	"Version",
 }

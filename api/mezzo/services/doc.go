@@ -16,6 +16,7 @@ const (
 	PlanPath          = "/services/plan"           // POST Submission: Plan; changes nothing
 	SubmitPath        = "/services/submit"         // POST Submission: Plan
 	CommandPath       = "/services/command"        // POST Command: Plan
+	CommandsPath      = "/services/commands"       // GET ?Scope with project: Commands
 	VerdictPath       = "/services/verdict"        // POST Wait: Verdict; changes nothing
 	VersionsPath      = "/services/versions"       // GET ?Scope with project and service: Versions
 	ReleasesPath      = "/services/releases"       // GET ?Scope: Releases
@@ -45,6 +46,10 @@ const (
 	OneOffEndsPath    = "/services/one-offs/ends"     // GET ?team&id=ID, optionally with from=INDEX: ArrayEnds
 	OneOffNextPath    = "/services/one-offs/next"     // GET ?team&id=ID: NextSteps
 	OneOffWatchPath   = "/services/one-offs/watch"    // GET ?Scope&id=ID, optionally with attach=true: lines of OneOffUpdate
+
+	OneOffKillPlanPath = "/services/one-offs/kill/plan" // GET ?team&id=ID: KillPlan; changes nothing
+	OneOffQueuesPath   = "/services/one-offs/queues"    // GET ?team: Queues
+	OneOffSearchPath   = "/services/one-offs/search"    // GET ?team&q=WORDS, optionally with limit=N: FoundJobs
 )
 
 // MaxRequestBytes limits the body of a request.

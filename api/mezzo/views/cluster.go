@@ -136,4 +136,6 @@ type Hit struct {
 // Search is the answer to GET /views/search.
 type Search struct {
 	Hits []Hit `json:"hits"` // the best first, and at most ?limit= (5) of each kind
+	// Incomplete explains why hits may be missing.
+	Incomplete string `json:"incomplete,omitempty"`
 }

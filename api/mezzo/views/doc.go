@@ -97,7 +97,7 @@ type Ref struct {
 	Framework string `json:"framework,omitempty"` // the ID of a task's framework
 	Agent     string `json:"agent,omitempty"`     // the ID of the agent of a task or volume
 	Team      string `json:"team,omitempty"`      // of a service or job
-	Project   string `json:"project,omitempty"`   // of a service or job
+	Project   string `json:"project,omitempty"`   // of a service or job; empty for a one-off job, whose ID is that of `mezzo queue`
 
 	MayReadFiles bool `json:"may_read_files,omitempty"` // as in Task; only for the task of a Problem or an Event
 }

@@ -40,4 +40,14 @@ type Quota struct {
 type RoleDetail struct {
 	Role
 	May []Permission `json:"may"` // of MaySetQuota and MaySetWeight
+	// Unused is set if no team has this name, and nothing uses the role or one below it. A role needs no declaration, so the name
+	// may be a typo.
+	Unused bool `json:"unused,omitempty"`
+}
+
+// QuotaPlan is the answer to GET /views/quota-plan. It says whether UPDATE_QUOTA would accept a role's new quota now.
+type QuotaPlan struct {
+	Refusal string `json:"refusal,omitempty"` // empty if the call would succeed without force
+	// NeedsForce is set if the call would succeed with force, despite Refusal.
+	NeedsForce bool `json:"needs_force,omitempty"`
 }

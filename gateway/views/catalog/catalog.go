@@ -41,6 +41,7 @@ type Catalog struct {
 	borrowing, offeredIdle map[string]resources.Quantities
 	weights                map[string]policy.Weight // by role, unless it is the default
 	dominant               map[string]api.Dominant  // by role, unless it is 0
+	guaranteeable          resources.Quantities     // core.Snapshot.Capacity
 	namedRoles             []string                 // the master's --roles
 
 	quarantined []core.Quarantined // the stored records that exceed a bound

@@ -26,6 +26,9 @@ type Query struct {
 	ForTeam  string
 	Fold     bool // gives the running elements of an array one row
 	External bool // leaves out the frameworks of the built-in scheduler
+	Teams    bool // lists the roles as people know them; see Catalog.knownRoles
+
+	Guarantees, Limits string // of a planned quota, such as "cpus:2;mem:512"
 
 	// These name an object, or filter a list.
 	ID, Task, Agent, Framework, Role, Principal, Team, Project, Service string

@@ -14,6 +14,7 @@ import (
 
 func (c *Catalog) updateRoles(s *core.Snapshot) {
 	c.consumed, c.borrowing, c.weights = s.Consumed, s.Borrowing, s.Weights
+	c.guaranteeable = s.Capacity
 	c.dominant = make(map[string]api.Dominant, len(s.Shares))
 	for _, share := range s.Shares {
 		if share.Fraction() > 0 {
@@ -92,6 +93,24 @@ func (c *Catalog) roles(vis *Visibility) []*role {
 	return out
 }
 
+// knownRoles is like roles, but follows what people know: it adds the teams that use nothing yet, and has the default role only if
+// the caller sees a Mesos framework, because no team can use that role.
+func (c *Catalog) knownRoles(vis *Visibility) []*role {
+	all, listed := c.roles(vis), map[string]bool{}
+	if !c.HasFrameworks(vis) {
+		all = slices.DeleteFunc(all, func(r *role) bool { return r.name == resources.DefaultRole })
+	}
+	for _, r := range all {
+		listed[r.name] = true
+	}
+	for _, team := range vis.policy.AllTeams() {
+		if !listed[team] && vis.seesRole(team) && vis.policy.KnowsTeam(vis.caller, team) {
+			all = append(all, &role{name: team})
+		}
+	}
+	return all
+}
+
 // shareOf returns the largest part of total that is allocated in l.
 func shareOf(l, total load) float64 {
 	part := func(a, b float32) float64 { return ratio(float64(a), float64(b)) }
@@ -121,7 +140,11 @@ func (c *Catalog) Roles(vis *Visibility, q *Query) (api.List[api.Role], error) {
 		},
 		identify: func(r *role) identity { return identity{ID: r.name} },
 	}
-	return listOf(vis, q, o, c.roles(vis), nil, func(r *role) (string, bool) { return "", q.matches(strings.ToLower(r.name)) },
+	all := c.roles
+	if q.Teams {
+		all = c.knownRoles
+	}
+	return listOf(vis, q, o, all(vis), nil, func(r *role) (string, bool) { return "", q.matches(strings.ToLower(r.name)) },
 		func(r *role) api.Role { return c.showRole(vis, r) })
 }
 
@@ -133,12 +156,14 @@ func (c *Catalog) Role(vis *Visibility, q *Query) (api.RoleDetail, error) {
 		return api.RoleDetail{}, notFound(api.KindRole, q.ID)
 	}
 	found := &role{name: q.ID} // a role exists without being declared
+	used := vis.policy.KnowsTeam(vis.caller, q.ID) && slices.Contains(vis.policy.AllTeams(), q.ID)
 	for _, r := range c.roles(vis) {
 		if r.name == q.ID {
 			found = r
 		}
+		used = used || r.name == q.ID || strings.HasPrefix(r.name, q.ID+"/")
 	}
-	return api.RoleDetail{Role: c.showRole(vis, found), May: vis.mayWithRole(q.ID)}, nil
+	return api.RoleDetail{Role: c.showRole(vis, found), May: vis.mayWithRole(q.ID), Unused: !used}, nil
 }
 
 func (c *Catalog) showRole(vis *Visibility, r *role) api.Role {

@@ -2,10 +2,14 @@ package catalog
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
+	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/teams"
 	api "mezzo/api/mezzo/views"
+	"mezzo/api/readable"
 )
 
 // defaultPerKind is the default number of hits, and of problems, of each kind.
@@ -57,14 +61,14 @@ func (f *finder[R]) hits(show func(R) api.Hit) (all []ranked) {
 	return all
 }
 
-// Search returns the objects of all kinds that match q.Words.
-func (c *Catalog) Search(vis *Visibility, q *Query, o ExternalState) api.Search {
+// Search returns the objects of all kinds that match q.Words. jobs are the one-off jobs that their teams have found for these words.
+func (c *Catalog) Search(vis *Visibility, q *Query, o ExternalState, jobs ...services.OneOff) api.Search {
 	out := api.Search{Hits: []api.Hit{}}
 	if len(q.Words) == 0 {
 		return out
 	}
-	all := slices.Concat(searchServices(vis, q, o.Services), c.searchAgents(vis, q), c.searchRoles(vis, q), c.searchTasks(vis, q),
-		c.searchFrameworks(vis, q), c.searchVolumes(vis, q, o.Volumes), searchMasters(vis, q, o.Masters))
+	all := slices.Concat(searchServices(vis, q, o.Services), c.searchAgents(vis, q), c.searchRoles(vis, q), searchJobs(vis, q, jobs),
+		c.searchTasks(vis, q, jobs), c.searchFrameworks(vis, q), c.searchVolumes(vis, q, o.Volumes), searchMasters(vis, q, o.Masters))
 	slices.SortStableFunc(all, func(a, b ranked) int { return cmp.Compare(a.rank, b.rank) })
 	for _, r := range all {
 		out.Hits = append(out.Hits, r.Hit)
@@ -96,7 +100,7 @@ func (c *Catalog) searchAgents(vis *Visibility, q *Query) []ranked {
 
 func (c *Catalog) searchRoles(vis *Visibility, q *Query) []ranked {
 	f := newFinder(q, func(r *role) identity { return identity{ID: r.name} })
-	for _, r := range c.roles(vis) {
+	for _, r := range c.knownRoles(vis) {
 		if name := strings.ToLower(r.name); q.matches(name) {
 			f.add(r, name, true)
 		}
@@ -106,16 +110,73 @@ func (c *Catalog) searchRoles(vis *Visibility, q *Query) []ranked {
 	})
 }
 
-func (c *Catalog) searchTasks(vis *Visibility, q *Query) []ranked {
+// searchJobs keeps the order of jobs among those of equal rank, because each team lists its latest job first.
+func searchJobs(vis *Visibility, q *Query, jobs []services.OneOff) []ranked {
+	f := newFinder(q, func(i int) identity { return identity{ID: fmt.Sprintf("%09d", i)} })
+	for i := range jobs {
+		job := &jobs[i]
+		name := strings.ToLower(job.Name)
+		if id := strings.ToLower(job.ID); !strings.HasPrefix(name, q.Words[0]) {
+			name = id
+		}
+		if _, index, isElement := services.SplitElementID(job.ID); isElement && q.Words[0] == services.ElementID(strings.ToLower(job.Name), index) {
+			name = q.Words[0]
+		}
+		if vis.seesServicesOf(job.Team) {
+			// A job comes before its own tasks, and an exact match comes first even if it has ended.
+			f.add(i, name, job.Ended.IsZero() || name == q.Words[0] && name != strings.ToLower(job.Name))
+		}
+	}
+	vis.Work += len(jobs)
+	return f.hits(func(i int) api.Hit {
+		job := &jobs[i]
+		ref := api.Ref{Kind: api.KindJob, ID: job.ID, Name: job.ID, Team: job.Team}
+		return api.Hit{Ref: ref, State: job.State, Detail: strings.TrimSuffix(job.Team+" · "+resultOf(job), " · ")}
+	})
+}
+
+// resultOf says in a few words how a job has ended, or how far an array has got. It may return "".
+func resultOf(job *services.OneOff) string {
+	switch a := &job.Array; {
+	case job.Gang:
+		return fmt.Sprintf("gang of %d", a.Count)
+	case a.Count > 0:
+		return fmt.Sprintf("array of %d: %d succeeded, %d failed", a.Count, a.Succeeded, a.FailedCount)
+	case job.Ended.IsZero():
+		return ""
+	case job.ExitCode != nil:
+		return fmt.Sprintf("exit code %d", *job.ExitCode)
+	}
+	return readable.Cut(job.Message, maxResultBytes)
+}
+
+// maxResultBytes limits the message that a hit quotes.
+const maxResultBytes = 200
+
+// searchTasks leaves out what the hit of one of jobs stands for: the elements of an array, and a job that has no task yet.
+func (c *Catalog) searchTasks(vis *Visibility, q *Query, jobs []services.OneOff) []ranked {
+	found := make(map[teamTask]bool, len(jobs))
+	for i := range jobs {
+		found[teamTask{jobs[i].Team, jobs[i].ID}] = true
+	}
+	hasJobHit := func(t *task) bool {
+		job, _ := services.JobOf(string(t.src.ID))
+		team := teams.Of(t.account.principal)
+		return t.oneOff && (found[teamTask{team, t.array}] || t.state == waiting && found[teamTask{team, job}])
+	}
 	f := newFinder(q, taskOrder.identify)
 	queued := c.backlogRows(vis, &Query{}, func(id, name string) bool { return q.matches(strings.ToLower(name), strings.ToLower(id)) })
 	for t := range concat(c.visibleTasks(vis, &Query{}), slices.Values(queued)) {
-		if q.matches(t.name, t.id) {
+		if q.matches(t.name, t.id) && !hasJobHit(t) {
 			f.add(t, t.name, !t.isEnded)
 		}
 	}
 	return f.hits(func(t *task) api.Hit {
-		return api.Hit{Ref: t.ref(), State: string(taskStates[t.state]), Detail: t.agent.host}
+		hit := api.Hit{Ref: t.ref(), State: string(taskStates[t.state]), Detail: t.agent.host}
+		if hit.ID != hit.Name { // Tasks often share a name.
+			hit.Detail = strings.TrimSuffix(hit.ID+" · "+hit.Detail, " · ")
+		}
+		return hit
 	})
 }
 

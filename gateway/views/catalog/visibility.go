@@ -143,8 +143,9 @@ func (vis *Visibility) mayReadFiles(t *task) bool {
 
 func (vis *Visibility) mayWithTask(t *task) []api.Permission {
 	p, owner, user := permissions{}, t.account.principal, cmp.Or(t.account.user, t.account.frameworkUser)
-	p.addIf(api.MayKill, !t.isEnded && t.state != waiting && vis.mayTeardown(t.framework) ||
-		t.state == waiting && !t.inService && vis.allows(access.ManageServices, teams.Of(owner), owner))
+	// The master can kill only a task that it has. A job's queue can also end one that waits, or whose agent is away.
+	endsJob := t.oneOff && !t.isEnded && vis.allows(access.ManageServices, teams.Of(owner), owner)
+	p.addIf(api.MayKill, endsJob || t.live && vis.mayTeardown(t.framework))
 	p.addIf(api.MayExec, taskStates[t.state] == api.TaskRunning &&
 		vis.allows(access.LaunchNestedSessionsUnderParent, user, owner) && vis.allows(access.AttachContainersInput, user, owner))
 	p.addIf(api.MayReadFiles, vis.mayReadFiles(t))

@@ -69,7 +69,7 @@ func (p *prober) useServices(victim known) {
 		for _, query := range []string{"?team=" + team, "?" + named.Encode()} {
 			for _, path := range []string{
 				api.Path, api.VersionsPath, api.RunsPath, api.VolumesPath, api.TraefikPath, api.PrometheusPath, api.MetricsPath,
-				api.TransfersPath, api.ReleasesPath, api.FailuresPath,
+				api.TransfersPath, api.ReleasesPath, api.FailuresPath, api.CommandsPath, api.OneOffQueuesPath,
 				api.SnapshotsPath, api.OneOffHistoryPath, api.OversizedPath, sites.Path, sites.LogPath,
 			} {
 				p.send(path, http.MethodGet, p.cluster.Master, path+query, http.Header{}, nil)
@@ -86,6 +86,8 @@ func (p *prober) useServices(victim known) {
 		p.send(api.OneOffEndsPath, http.MethodGet, p.cluster.Master, api.OneOffEndsPath+run, http.Header{}, nil)
 		p.send(api.OneOffNextPath, http.MethodGet, p.cluster.Master, api.OneOffNextPath+run, http.Header{}, nil)
 		p.send(api.OneOffPath, http.MethodGet, p.cluster.Master, api.OneOffPath+run+"&or_name=true", http.Header{}, nil)
+		p.send(api.OneOffKillPlanPath, http.MethodGet, p.cluster.Master, api.OneOffKillPlanPath+run, http.Header{}, nil)
+		p.send(api.OneOffSearchPath, http.MethodGet, p.cluster.Master, api.OneOffSearchPath+run+"&q=a&limit=1000", http.Header{}, nil)
 		p.readEvents(api.OneOffWatchPath + run)
 		if p.onlyReads {
 			continue

@@ -31,6 +31,7 @@ func (p *prober) useViews(victim known) {
 		named("lookup", "ref", "run"), named("task", "id", "run"), named("services", "team", "team"), named("role", "id", "team"),
 		named("task", "id", "task_id"), named("task", "id", "task_id", "framework", "framework_id", "agent", "agent_id"),
 		named("task", "id", "ended_task"), named("framework", "id", "framework_id"), named("explain", "id", "framework_id"),
+		"roles?teams=true", named("quota-plan", "id", "role"), named("search", "q", "run"),
 		named("role", "id", "role"), named("tasks", "agent", "agent_id"), named("tasks", "framework", "framework_id"),
 		named("tasks", "role", "role"), named("tasks", "principal", "principal"), named("frameworks", "role", "role"),
 		named("volumes", "role", "role"), named("search", "q", "task_id"), "executors", "tasks?records_since=1970-01-01T00:00:00Z",

@@ -213,6 +213,8 @@ func (c *checker) useOneOffs(cluster *native.Cluster) {
 	c.expect(http.StatusNotFound, "POST /services/one-offs/kill", `{"id": "none"}`)
 	c.expect(http.StatusOK, "POST /services/one-offs/submit", `{"id": "big", "terms": {"indexes": [3]}, "job": {"name": "big",
 		"task": {"image": {"name": "none"}, "network_mode": "none", "size": {"cpu_milli": 1000000}}}}`)
+	c.succeed("GET /services/one-offs/kill/plan?id=big", "GET /services/one-offs/queues?team=*", "GET /services/one-offs/search?q=big.3")
+	c.succeed("GET /services/commands?project=none", "GET /views/quota-plan?id=eng&limits=cpus:1", "GET /views/roles?teams=true")
 	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "big"}`)
 	c.succeed("GET /services/one-offs/history", "GET /services/one-offs/ends?id=big&from=0", "GET /services/one-offs/next?id=big")
 	c.succeed("GET /services/oversized")

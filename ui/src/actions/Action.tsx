@@ -1,17 +1,27 @@
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
-import { ApiError, messageOf, post } from "../api/http";
+import { useId, useState } from "preact/hooks";
+import { useFailure } from "../api/answer";
+import { ApiError, post } from "../api/http";
 import { Command, Dialog, Notice } from "../components";
 import "./actions.css";
 
+interface ActionProps {
+  label: string;
+  /** Whether the master would accept the action now. An open dialog stays if that changes, and says why. */
+  offered: boolean;
+  children: (close: () => void) => ComponentChildren;
+}
+
 /** Action is a button that opens a dialog, usually a Confirm. */
-export function Action({ label, children }: { label: string; children: (close: () => void) => ComponentChildren }) {
+export function Action({ label, offered, children }: ActionProps) {
   const [open, setOpen] = useState(false);
   return (
     <>
-      <button type="button" aria-haspopup="dialog" onClick={() => setOpen(true)}>
-        {label}
-      </button>
+      {offered && (
+        <button type="button" aria-haspopup="dialog" onClick={() => setOpen(true)}>
+          {label}
+        </button>
+      )}
       {open && children(() => setOpen(false))}
     </>
   );
@@ -23,8 +33,10 @@ interface ConfirmProps {
   verb: string;
   /** The command that does the same. */
   command: string;
-  /** Does it. While this is undefined, the button is disabled. */
-  run?: () => Promise<unknown>;
+  /** Does it. */
+  run: () => Promise<unknown>;
+  /** Why the user can't confirm now. It disables the button, and stands beside it. */
+  obstacle?: string;
   /** It ends tasks that nothing may replace. */
   danger?: boolean;
   onClose: () => void;
@@ -33,12 +45,15 @@ interface ConfirmProps {
 }
 
 /** Confirm shows what an action will do, and does it once the user agrees. It stays open if the action fails. */
-export function Confirm({ title, verb, command, run, danger, onClose, children }: ConfirmProps) {
+export function Confirm({ title, verb, command, run, obstacle, danger, onClose, children }: ConfirmProps) {
   const [busy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();
+  const failure = useFailure(error);
+  const reasonID = useId();
+  const reason = busy ? "Waiting for the master's answer." : obstacle;
   const submit = async (event: Event) => {
     event.preventDefault();
-    if (!run || busy) return;
+    if (reason) return;
     setBusy(true);
     setError(undefined);
     try {
@@ -56,7 +71,7 @@ export function Confirm({ title, verb, command, run, danger, onClose, children }
         {children}
         {error !== undefined && (
           <Notice tone="bad" title={uncertain ? "It may or may not have happened" : "Nothing has changed"}>
-            {messageOf(error)}
+            {failure}
           </Notice>
         )}
         <div class="field">
@@ -64,10 +79,13 @@ export function Confirm({ title, verb, command, run, danger, onClose, children }
           <Command text={command} />
         </div>
         <div class="buttons">
+          <span id={reasonID} class="muted obstacle" aria-live="polite">
+            {reason}
+          </span>
           <button type="button" onClick={onClose}>
             Cancel
           </button>
-          <button type="submit" class={danger ? "danger" : "primary"} disabled={!run || busy}>
+          <button type="submit" class={danger ? "danger" : "primary"} disabled={!!reason} aria-describedby={reasonID}>
             {verb}
           </button>
         </div>

@@ -1,9 +1,10 @@
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
+import { useAnswer } from "../api/answer";
 import { get, messageOf } from "../api/http";
 import type { DrainedTask, DrainedVolume, DrainPlan } from "../api/services";
 import type { AgentDetail } from "../api/types";
 import { Loading, Notice, Prose, Status, type Tone } from "../components";
-import { bytes, capital, count, plural } from "../lib/format";
+import { bytes, count, plural } from "../lib/format";
 import { Confirm, GraceField, operatorCall } from "./Action";
 import { commandLine } from "./commands";
 
@@ -19,7 +20,7 @@ export function DrainDialog({ agent, onClose }: { agent: AgentDetail; onClose: (
   const seconds = wait ? Number(wait) : usual;
   const jobs = `${seconds}s`;
   const times = { max_grace_period: grace ? { seconds: Number(grace) } : undefined, job_deadline: { seconds } };
-  const { plan, error } = usePlan(agent.id, jobs, limit);
+  const { plan, error } = usePlan(agent, jobs, limit);
   const run = () => operatorCall("drain_agent", { agent_id: { value: agent.id }, ...times });
   return (
     <Confirm
@@ -27,12 +28,13 @@ export function DrainDialog({ agent, onClose }: { agent: AgentDetail; onClose: (
       verb="Drain"
       danger
       command={commandLine(["drain"], [agent.id], { grace: limit, "job-deadline": wait ? jobs : undefined })}
-      run={plan || error ? run : undefined}
+      run={run}
+      obstacle={agent.drain ? "A drain of this agent has begun meanwhile." : plan || error ? undefined : "Waiting for the leader's plan."}
       onClose={onClose}
     >
       <p>No new task starts on this agent until you reactivate it.</p>
       {plan && <Plan plan={plan} />}
-      {error && <Notice title="Without a plan, it is unknown what will be down">{capital(error)}</Notice>}
+      {error && <Notice title="Without a plan, it is unknown what will be down">{error}</Notice>}
       {!plan && !error && <Loading what="plan" />}
       <GraceField label="Seconds for which jobs may finish" placeholder={String(usual)} value={wait} onChange={setWait} />
       <GraceField label="Longest grace period in seconds" value={grace} onChange={setGrace} />
@@ -40,18 +42,16 @@ export function DrainDialog({ agent, onClose }: { agent: AgentDetail; onClose: (
   );
 }
 
-/** usePlan asks for the plan again whenever one of the times changes. */
-function usePlan(agent: string, jobs: string, grace?: string) {
-  const [answer, setAnswer] = useState<{ plan?: DrainPlan; error?: string; grace?: string; jobs?: string }>({});
-  useEffect(() => {
-    const stop = new AbortController();
-    get<DrainPlan>("services/drain", { agent, grace, job_deadline: jobs }, stop.signal).then(
-      (plan) => setAnswer({ plan, grace, jobs }),
-      (thrown) => stop.signal.aborted || setAnswer({ error: messageOf(thrown), grace, jobs }),
-    );
-    return () => stop.abort();
-  }, [agent, jobs, grace]);
-  return answer.grace === grace && answer.jobs === jobs ? answer : {};
+/** usePlan asks for the plan again whenever one of the times changes, or the agent's tasks do. */
+function usePlan(agent: AgentDetail, jobs: string, grace?: string): { plan?: DrainPlan; error?: string } {
+  const times = `${jobs} ${grace}`;
+  const { data, error, pending } = useAnswer(`${times} ${agent.tasks} ${agent.state}`, async () => ({
+    times,
+    plan: await get<DrainPlan>("services/drain", { agent: agent.id, grace, job_deadline: jobs }),
+  }));
+  // The plan stays while it is renewed, or else the user could never confirm the drain of a busy agent.
+  if (data?.times === times) return { plan: data.plan };
+  return pending || error === undefined ? {} : { error: messageOf(error) };
 }
 
 const outcomes: Record<DrainedTask["outcome"], [Tone, string]> = {

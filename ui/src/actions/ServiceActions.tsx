@@ -1,68 +1,57 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { messageOf, post } from "../api/http";
-import { useLive } from "../api/live";
+import { useAnswer } from "../api/answer";
+import { ApiError, messageOf, post } from "../api/http";
 import type { Change, Command, Plan, Project } from "../api/services";
 import type { Caller } from "../api/types";
-import { Notice } from "../components";
+import { Notice, Prose } from "../components";
 import { amounts, plural } from "../lib/format";
-import { useResult } from "../lib/result";
 import { Differences } from "../services/Differences";
 import { fullName, isJob, policyText, type Subject } from "../services/subject";
 import { useLiveTasks } from "../services/Usage";
 import { Action, Confirm } from "./Action";
 import { commandLine, type Flags } from "./commands";
+import { useCommands } from "./offers";
+import { teamFlag, useMember } from "./permissions";
 import { freedText } from "./scale";
 
-/** useManager returns the user if they may change this service. */
-function useManager({ scope, service }: Subject): Caller | undefined {
-  const me = useLive<Caller>("views/me", { team: scope.team }).data;
-  return me?.may.includes("manage_services") && service.state !== "removing" ? me : undefined;
-}
-
-/** ServiceActions offers what the user may do with a service or job in its present state. */
+/** ServiceActions offers the commands that the leader would accept for a service or job. */
 export function ServiceActions({ subject }: { subject: Subject }) {
-  const me = useManager(subject);
-  if (!me) return null;
-  const { service, versions, spec } = subject;
-  const name = fullName(subject);
-  const simple = (label: string, verb: Command["verb"], words: string[], text: string) => (
-    <Action label={label}>
+  const { project, service, spec } = subject;
+  const me = useMember(project.team);
+  const verbs = useCommands(me, project, service.name)?.verbs ?? [];
+  const simple = (label: string, verb: Command["verb"], useful: boolean, words: string[], text: string) => (
+    <Action label={label} offered={useful && verbs.includes(verb)}>
       {(close) => (
-        <Planned {...{ subject, me, label, words }} command={{ verb }} name={name} onClose={close}>
+        <Planned {...{ subject, me, label, words }} command={{ verb }} name={fullName(subject)} onClose={close}>
           <p>{text}</p>
         </Planned>
       )}
     </Action>
   );
   const job = isJob(service);
-  const failing = !!service.failing && !job;
+  const retry = "Failed replicas start now, despite their back-off. Healthy ones keep running.";
   const restart = `It replaces ${plural(service.desired, "task")}, ${policyText(spec?.update)}. They get the current values of stored secrets.`;
   return (
     <>
-      {failing &&
-        simple(
-          "Retry now",
-          "retry",
-          ["services", "retry"],
-          "Failed replicas start now, despite their back-off. Healthy ones keep running.",
-        )}
-      {job && simple("Run now", "run", ["queue", "run"], "It starts one run of the job. Its schedule, if it has one, stays as it is.")}
-      {service.mode === "replicated" && (
-        <Action label="Scale">{(close) => <ScaleDialog subject={subject} me={me} onClose={close} />}</Action>
-      )}
-      {!job && simple("Restart", "restart", ["restart"], restart)}
-      {versions.some((version) => version.number < service.version && !version.failed) && <RollbackAction subject={subject} />}
+      {simple("Retry now", "retry", !!service.failing && !job, ["services", "retry"], retry)}
+      {simple("Run now", "run", job, ["queue", "run"], "It starts one run of the job. Its schedule, if it has one, stays as it is.")}
+      <Action label="Scale" offered={verbs.includes("scale")}>
+        {(close) => <ScaleDialog subject={subject} me={me} onClose={close} />}
+      </Action>
+      {simple("Restart", "restart", !job, ["restart"], restart)}
+      <RollbackAction subject={subject} />
     </>
   );
 }
 
 /** RollbackAction returns one service to a release. Without one, the master chooses the last one that has worked. */
 export function RollbackAction({ subject, release }: { subject: Subject; release?: number }) {
-  const me = useManager(subject);
-  if (!me) return null;
+  const me = useMember(subject.project.team);
+  const commands = useCommands(me, subject.project, subject.service.name);
+  const offered = release ? commands?.releases?.includes(release) : commands?.verbs?.includes("rollback");
   return (
-    <Action label={release ? `Roll back to ${release}` : "Roll back"}>
+    <Action label={release ? `Roll back to ${release}` : "Roll back"} offered={!!offered}>
       {(close) => (
         <Planned
           {...{ subject, me }}
@@ -82,10 +71,10 @@ export function RollbackAction({ subject, release }: { subject: Subject; release
 
 /** ReleaseRollbackAction returns a whole project to a release. */
 export function ReleaseRollbackAction({ project, release }: { project: Project; release: number }) {
-  const me = useLive<Caller>("views/me", { team: project.team }).data;
-  if (!me?.may.includes("manage_services")) return null;
+  const me = useMember(project.team);
+  const offered = useCommands(me, project)?.releases?.includes(release);
   return (
-    <Action label={`Roll back to ${release}`}>
+    <Action label={`Roll back to ${release}`} offered={!!offered}>
       {(close) => (
         <Planned
           subject={{ project, scope: { team: project.team, project: project.name } }}
@@ -104,7 +93,7 @@ export function ReleaseRollbackAction({ project, release }: { project: Project; 
   );
 }
 
-function ScaleDialog({ subject, me, onClose }: { subject: Subject; me: Caller; onClose: () => void }) {
+function ScaleDialog({ subject, me, onClose }: { subject: Subject; me?: Caller; onClose: () => void }) {
   const { desired, size } = subject.service;
   const [text, setText] = useState(String(desired));
   const replicas = /^\d{1,6}$/.test(text) ? Number(text) : undefined;
@@ -137,7 +126,7 @@ function ScaleDialog({ subject, me, onClose }: { subject: Subject; me: Caller; o
 interface PlannedProps {
   /** A service, or a whole project. */
   subject: { project: Project; scope: { team: string; project: string; service?: string } };
-  me: Caller;
+  me?: Caller;
   label: string;
   /** It is undefined while the user's input is invalid. */
   command?: Command;
@@ -152,26 +141,34 @@ interface PlannedProps {
 /** Planned shows the master's plan for a command. The master refuses the command if the project has changed since that plan. */
 function Planned({ subject, me, label, command, words, name, flags, onClose, children }: PlannedProps) {
   const body = { ...subject.scope, ...command };
-  const { data, error, pending } = useResult(JSON.stringify([body, subject.project.revision]), async () =>
+  const answer = useAnswer(JSON.stringify([body, subject.project.revision]), async () =>
     command ? post<Plan>("services/command", { ...body, dry_run: true }) : undefined,
   );
+  const { data, error } = answer.pending ? { data: undefined, error: undefined } : answer; // never the plan of another command
   const changes = data?.changes?.filter((change) => change.action !== "unchanged") ?? [];
-  const ready = changes.length > 0 && !pending && !data?.questions?.length;
-  const agreed = data && { ...body, if_revision: data.revision, stop_first: data.stop_first };
-  const run = agreed && ready ? () => post("services/command", agreed) : undefined;
-  // The user's shell may have chosen another team, unless there is only one.
-  const team = me.teams.length === 1 && me.team === subject.scope.team ? undefined : subject.scope.team;
-  const line = commandLine(words, [name], { ...flags, team });
+  const refuses = error instanceof ApiError && !error.transient;
+  const obstacle = () => {
+    if (!command) return "Enter a whole number.";
+    if (error !== undefined) return refuses ? "The master would refuse this." : "There is no plan yet.";
+    if (!data) return "Waiting for the leader's plan.";
+    if (data.questions?.length) return "Use the command, which asks about the data.";
+    return changes.length === 0 ? "This would change nothing." : undefined;
+  };
+  const run = () => post("services/command", { ...body, if_revision: data?.revision, stop_first: data?.stop_first });
+  const line = commandLine(words, [name], { ...flags, team: teamFlag(me, subject.scope.team) });
   return (
     <Confirm
       title={`${label}: ${[subject.scope.project, subject.scope.service].filter(Boolean).join("/")}`}
       verb={label}
       command={line}
       run={run}
+      obstacle={obstacle()}
       onClose={onClose}
     >
       {children}
-      {error !== undefined && <Notice title="The master would refuse this">{messageOf(error)}</Notice>}
+      {error !== undefined && (
+        <Notice title={refuses ? "The master would refuse this" : "Still asking for the plan"}>{messageOf(error)}</Notice>
+      )}
       {data?.questions?.map(({ text }) => (
         <Notice key={text} tone="bad" title="This changes data, so use the command, which asks">
           {text}
@@ -182,6 +179,11 @@ function Planned({ subject, me, label, command, words, name, flags, onClose, chi
       ))}
       {changes.map((change) => (
         <PlannedChange key={change.service} change={change} returns={command?.verb === "rollback"} />
+      ))}
+      {data?.notes?.map((note) => (
+        <p key={note} class="muted">
+          <Prose text={note} />
+        </p>
       ))}
     </Confirm>
   );
@@ -195,7 +197,7 @@ function PlannedChange({ change, returns }: { change: Change; returns: boolean }
     <>
       {notes.length > 0 && (
         <p>
-          <b>{change.service}</b> {notes.join("; ")}.
+          <b>{change.service}</b> <Prose text={notes.join("; ")} />.
         </p>
       )}
       {change.differences && <Differences differences={change.differences} />}

@@ -4,13 +4,21 @@ import { Action, Confirm, operatorCall } from "./Action";
 import { commandLine } from "./commands";
 
 export function TeardownAction({ framework }: { framework: FrameworkDetail }) {
-  if (!framework.may.includes("teardown") || framework.state === "completed") return null;
+  const obstacle = framework.state === "completed" ? "The framework has been removed already." : undefined;
   const command = commandLine(["frameworks", "teardown"], [framework.id]);
   const run = () => operatorCall("teardown", { framework_id: { value: framework.id } });
   return (
-    <Action label="Tear down">
+    <Action label="Tear down" offered={framework.may.includes("teardown") && !obstacle}>
       {(close) => (
-        <Confirm title={`Tear down ${framework.name}`} verb="Tear down" danger command={command} run={run} onClose={close}>
+        <Confirm
+          title={`Tear down ${framework.name}`}
+          verb="Tear down"
+          danger
+          command={command}
+          run={run}
+          obstacle={obstacle}
+          onClose={close}
+        >
           <p>
             The master kills its {plural(framework.tasks, "task")}, and removes the framework. It can't subscribe with this ID again. Its
             reservations and volumes are kept.

@@ -22,7 +22,8 @@ import {
   usageColumns,
 } from "../components";
 import { useMesos } from "../frameworks/mesos";
-import { amounts, capital, dateTime, none, percent, plural, words } from "../lib/format";
+import { useNow } from "../lib/clock";
+import { amounts, capital, dateTime, none, percent, plural, unix, words } from "../lib/format";
 import { href, linkTo, to } from "../lib/router";
 import { TaskTable } from "../tasks/TaskTable";
 
@@ -33,7 +34,6 @@ const meanings: Partial<Record<AgentState, string>> = {
   suspect: "The agent has been silent for some seconds. It gets no new tasks, and the master can't confirm that its tasks still run.",
   disconnected: "The agent has lost its connection to the master. Its tasks keep running. It counts as unreachable if it does not return.",
   reconnecting: "The agent has not registered with the new leader yet. Its tasks keep running.",
-  draining: "The agent is moving or stopping its tasks, and gets no new ones.",
   drained: "The agent has no tasks left, and gets no new ones until an operator reactivates it.",
   deactivated: "The agent keeps its tasks, but gets no new ones until an operator reactivates it.",
 };
@@ -135,14 +135,15 @@ function Notices({ agent }: { agent: AgentDetail }) {
           <Prose text={meaning} />
         </Notice>
       )}
+      {agent.drain === "draining" && <Drain agent={agent} />}
       {agent.conditions?.map((condition) => (
         <Notice key={condition.type} tone="bad" title={`${capital(words(condition.type))}: the agent takes no new tasks`}>
-          <Prose text={capital(condition.message)} />
+          <Prose text={condition.message} />
         </Notice>
       ))}
       {slow && (
         <Notice title={slow.title}>
-          {capital(slow.detail ?? "")} {slow.cause && <a href={linkTo(slow.cause)}>Open {slow.cause.name}</a>}
+          {slow.detail} {slow.cause && <a href={linkTo(slow.cause)}>Open {slow.cause.name}</a>}
         </Notice>
       )}
       {agent.maintenance && (
@@ -151,6 +152,22 @@ function Notices({ agent }: { agent: AgentDetail }) {
         </Notice>
       )}
     </>
+  );
+}
+
+/** Drain says until when jobs may finish, and what else a drain waits for. */
+function Drain({ agent: { job_deadline: deadline, unacknowledged } }: { agent: AgentDetail }) {
+  const passed = useNow() >= (unix(deadline) ?? 0);
+  return (
+    <Notice title="The agent is moving or stopping its tasks, and gets no new ones">
+      {deadline && (
+        <p>
+          {passed ? "Jobs could finish" : "Jobs may finish"} until {dateTime(deadline)}, <Age at={deadline} ago />. The drain kills those
+          that run longer.
+        </p>
+      )}
+      {unacknowledged && <p>It waits until {unacknowledged.map((f) => f.name).join(", ")} has acknowledged the end of a task.</p>}
+    </Notice>
   );
 }
 

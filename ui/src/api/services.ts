@@ -40,6 +40,16 @@ export interface AnonymousVolume {
   target?: string;
 }
 
+/** services.ArrayEnds */
+export interface ArrayEnds {
+  ends: ElementEnds[] | null;
+  next?: number;
+  restored?: string;
+  running?: IndexSet;
+  waiting?: IndexSet;
+  whole: OneOff;
+}
+
 /** services.ArrayStatus */
 export interface ArrayStatus {
   count: number;
@@ -96,6 +106,12 @@ export interface Command {
   verb: Verb;
   version?: number;
   volume?: string;
+}
+
+/** services.Commands */
+export interface Commands {
+  releases: number[] | null;
+  verbs: Verb[] | null;
 }
 
 /** services.CrashLoop */
@@ -184,6 +200,18 @@ export interface DrainedVolume {
   to?: string;
 }
 
+/** services.ElementEnds */
+export interface ElementEnds {
+  agent_id?: string;
+  exit_code?: number;
+  framework_id?: string;
+  host?: string;
+  indexes: IndexSet;
+  reason?: string;
+  retried?: number;
+  state: string;
+}
+
 /** services.Event */
 export interface ServiceEvent {
   failure?: number;
@@ -239,8 +267,19 @@ export interface Failure {
   version?: number;
 }
 
+/** services.Follower */
+export interface Follower {
+  after: string;
+  elements?: number;
+  id: string;
+  user?: string;
+}
+
 /** services.IndexList */
 export type IndexList = number[] | string;
+
+/** services.IndexSet */
+export type IndexSet = string;
 
 /** services.JobHistory */
 export interface JobHistory {
@@ -268,6 +307,17 @@ export interface KeptResults {
   jobs: number;
   latest?: string[];
   team: string;
+}
+
+/** services.KillPlan */
+export interface KillPlan {
+  dropped?: Follower[];
+  job: OneOff;
+  more_dropped?: number;
+  more_released?: number;
+  released?: Follower[];
+  running: number;
+  waiting: number;
 }
 
 /** services.NextStep */
@@ -413,6 +463,12 @@ export interface Queue {
 export interface QueueDefaults {
   preemptible?: boolean;
   team?: string;
+}
+
+/** services.Queues */
+export interface Queues {
+  queues: TeamQueue[] | null;
+  unknown_teams?: string[];
 }
 
 /** services.Release */
@@ -621,6 +677,13 @@ export interface Replica {
   state: string;
   version: number;
   was_ready?: boolean;
+}
+
+/** services.TeamQueue */
+export interface TeamQueue {
+  jobs: OneOff[] | null;
+  omitted?: number;
+  team: string;
 }
 
 /** services.Verb */

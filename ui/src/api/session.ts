@@ -23,8 +23,8 @@ export const useSession = () => useStore(session);
 /** unreachable says why no master has told the session yet. */
 export const unreachable = new Store("");
 
-/** loginProblem says why the login form appeared, if there is more to say than that it is needed. */
-export const loginProblem = new Store("");
+/** loginProblem is a text or an error that says why the login form appeared, if there is more to say than that it is needed. */
+export const loginProblem = new Store<unknown>(undefined);
 
 const ssoName = `mezzo.sso:${location.pathname}`;
 const redirect_uri = location.origin + location.pathname;
@@ -55,7 +55,7 @@ async function refresh(): Promise<void> {
 export async function logIn(credentials: Record<string, string>): Promise<void> {
   const { key, ...created } = await post<Session & { key: string }>("session", credentials);
   setKey(key);
-  loginProblem.set("");
+  loginProblem.set(undefined);
   session.set(created);
 }
 
@@ -96,7 +96,7 @@ export async function startSession(): Promise<void> {
     if (ticket) await logIn({ ticket });
     else if (query.has("state")) await finishSingleSignOn(query);
   } catch (error) {
-    loginProblem.set(messageOf(error));
+    loginProblem.set(error);
   }
   if (!session.get()) await refresh();
 }

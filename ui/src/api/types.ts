@@ -291,6 +291,8 @@ export interface Hit extends Ref {
 export interface Search {
   /** the best first, and at most ?limit= (5) of each kind */
   hits: Hit[];
+  /** Incomplete explains why hits may be missing. */
+  incomplete?: string;
 }
 
 /** Amounts are quantities of the common resources. */
@@ -383,7 +385,7 @@ export interface Ref {
   agent?: string;
   /** of a service or job */
   team?: string;
-  /** of a service or job */
+  /** of a service or job; empty for a one-off job, whose ID is that of `mezzo queue` */
   project?: string;
   /** as in Task; only for the task of a Problem or an Event */
   may_read_files?: boolean;
@@ -623,6 +625,17 @@ export interface Quota {
 export interface RoleDetail extends Role {
   /** of MaySetQuota and MaySetWeight */
   may: Permission[];
+  /** Unused is set if no team has this name, and nothing uses the role or one below it. A role needs no declaration, so the name
+   * may be a typo. */
+  unused?: boolean;
+}
+
+/** QuotaPlan is the answer to GET /views/quota-plan. It says whether UPDATE_QUOTA would accept a role's new quota now. */
+export interface QuotaPlan {
+  /** empty if the call would succeed without force */
+  refusal?: string;
+  /** NeedsForce is set if the call would succeed with force, despite Refusal. */
+  needs_force?: boolean;
 }
 
 /** TaskState is a state of the v1 API in lower case and without "TASK_", or Waiting. */

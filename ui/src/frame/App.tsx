@@ -1,6 +1,7 @@
 import "./frame.css";
 import type { ComponentChildren } from "preact";
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useFailure } from "../api/answer";
 import { messageOf } from "../api/http";
 import { logOut, type Session, unreachable, useSession } from "../api/session";
 import { Empty, Loading, Notice, Page } from "../components";
@@ -41,7 +42,8 @@ function Frame({ session }: { session: Session }) {
   const [name = "", ...rest] = path;
   const View = sections.find((s) => s.name === name)?.View ?? Unknown;
   const [overlay, setOverlay] = useState<Overlay>();
-  const [logOutProblem, setLogOutProblem] = useState("");
+  const [logOutError, setLogOutError] = useState<unknown>();
+  const logOutProblem = useFailure(logOutError);
   const close = () => setOverlay(undefined);
   const main = useRef<HTMLElement>(null);
   const place = href(path);
@@ -54,7 +56,7 @@ function Frame({ session }: { session: Session }) {
   return (
     <>
       <Title cluster={session.cluster} />
-      <Header session={session} current={name} open={setOverlay} onLogOut={() => logOut().catch((e) => setLogOutProblem(messageOf(e)))} />
+      <Header session={session} current={name} open={setOverlay} onLogOut={() => logOut().catch(setLogOutError)} />
       <main ref={main} tabIndex={-1}>
         <ConnectionBanner />
         {logOutProblem && (

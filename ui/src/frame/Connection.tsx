@@ -1,7 +1,7 @@
 import { outage, reconnect } from "../api/watch";
 import { Notice, Status } from "../components";
 import { useNow } from "../lib/clock";
-import { capital, clock } from "../lib/format";
+import { clock } from "../lib/format";
 import { useStore } from "../lib/store";
 
 /** ConnectionMark shows whether the page follows the cluster. */
@@ -23,8 +23,8 @@ export function ConnectionBanner() {
       <Notice title={`This page shows the cluster as it was at ${clock(current.since / 1000)}`}>
         <div class="toolbar">
           <span>
-            {capital(current.error.message).replace(/\.?$/, ".")} The web UI keeps trying. If this lasts, open it at another master, or ask
-            an operator to run <code>mezzo admin replog status</code>.
+            {current.error.message.replace(/\.?$/, ".")} The web UI keeps trying. If this lasts, open it at another master, or ask an
+            operator to run <code>mezzo admin replog status</code>.
           </span>
           <button type="button" class="end" onClick={() => reconnect()}>
             Try now

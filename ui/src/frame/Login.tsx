@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { messageOf } from "../api/http";
+import { useFailure } from "../api/answer";
 import { beginSingleSignOn, logIn, loginProblem, type Session } from "../api/session";
 import { Command, Notice } from "../components";
 import { useStore } from "../lib/store";
@@ -7,18 +7,19 @@ import icon from "./icon.svg";
 
 /** Login takes the place of the whole page. The address stays, so a deep link opens after the login. */
 export function Login({ session }: { session: Session }) {
-  const problem = useStore(loginProblem);
+  const problem = useFailure(useStore(loginProblem));
   const [busy, setBusy] = useState(false);
   const attempt = async (action: () => Promise<void>) => {
     setBusy(true);
-    loginProblem.set("");
-    await action().catch((error) => loginProblem.set(messageOf(error)));
+    loginProblem.set(undefined);
+    await action().catch((error) => loginProblem.set(error));
     setBusy(false);
   };
   const submit = (event: Event) => {
     event.preventDefault();
     const form = new FormData(event.currentTarget as HTMLFormElement);
-    void attempt(() => logIn({ principal: String(form.get("principal")), secret: String(form.get("secret")) }));
+    const principal = String(form.get("principal")).trim(); // a phone's keyboard adds a space to a word that it completes
+    void attempt(() => logIn({ principal, secret: String(form.get("secret")) }));
   };
   return (
     <main class="login">
@@ -36,7 +37,7 @@ export function Login({ session }: { session: Session }) {
             <input name="secret" type="password" autocomplete="current-password" required />
           </label>
           <button type="submit" class="primary" disabled={busy}>
-            Log in
+            {busy ? "Logging in…" : "Log in"}
           </button>
         </form>
       )}

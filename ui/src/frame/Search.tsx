@@ -1,9 +1,10 @@
 import { useEffect, useState } from "preact/hooks";
-import { get, messageOf } from "../api/http";
-import type { Search as Answer } from "../api/types";
+import { retryDelay } from "../api/answer";
+import { ApiError, get, messageOf } from "../api/http";
+import type { Search as Answer, Hit } from "../api/types";
 import { Dialog, Status } from "../components";
 import { useRoleWord } from "../frameworks/mesos";
-import { go, href, linkTo } from "../lib/router";
+import { go, href, linkTo, to } from "../lib/router";
 import { useSections } from "./sections";
 
 interface Result {
@@ -20,6 +21,9 @@ interface Found {
   problem?: string;
 }
 
+/** A one-off job belongs to no project. */
+const linkOf = (hit: Hit) => (hit.kind === "job" && !hit.project ? to.array(hit.team ?? "", hit.id) : linkTo(hit));
+
 /** useSearch returns the latest results. They belong to an earlier text until the master has answered. */
 function useSearch(q: string): Found {
   const [found, setFound] = useState<Found>({ q: "", results: [] });
@@ -27,13 +31,16 @@ function useSearch(q: string): Found {
     const abort = new AbortController();
     const ask = async () => {
       try {
-        const { hits } = await get<Answer>("views/search", { q }, AbortSignal.any([abort.signal, AbortSignal.timeout(10_000)]));
-        setFound({ q, results: hits.map((hit) => ({ ...hit, link: linkTo(hit) })) });
+        const { hits, incomplete } = await get<Answer>("views/search", { q }, AbortSignal.any([abort.signal, AbortSignal.timeout(10_000)]));
+        setFound({ q, results: hits.map((hit) => ({ ...hit, link: linkOf(hit) })), problem: incomplete });
+        if (incomplete) timer = setTimeout(ask, retryDelay);
       } catch (error) {
-        if (!abort.signal.aborted) setFound({ q, results: [], problem: messageOf(error) });
+        if (abort.signal.aborted) return;
+        setFound({ q, results: [], problem: messageOf(error) });
+        if (error instanceof ApiError && error.transient) timer = setTimeout(ask, retryDelay);
       }
     };
-    const timer = q ? setTimeout(ask, 60) : undefined;
+    let timer = q ? setTimeout(ask, 60) : undefined;
     return () => {
       clearTimeout(timer);
       abort.abort();
@@ -83,7 +90,7 @@ export function Search({ onClose }: { onClose: () => void }) {
           aria-expanded={results.length > 0}
           aria-controls="results"
           aria-activedescendant={selected < 0 ? undefined : `result-${selected}`}
-          placeholder="Search services, tasks, agents, volumes…"
+          placeholder="Search services, jobs, tasks, teams, agents…"
           autocomplete="off"
           autocapitalize="none"
           spellcheck={false}

@@ -1,14 +1,19 @@
+import { useMemo } from "preact/hooks";
 import { forTeam } from "../actions/commands";
+import { KillJobAction } from "../actions/KillAction";
+import { messageOf } from "../api/http";
 import { useLive } from "../api/live";
 import type { Queue as Jobs, NextSteps, OneOff } from "../api/services";
 import type { Task } from "../api/types";
-import { Age, Facts, Loaded, Notice, Page, Prose, Section, Table } from "../components";
+import { Age, type Column, Command, Facts, Loaded, LocalTable, Notice, Page, Prose, Section, Table } from "../components";
 import { count, dateTime, plural, shell, unix } from "../lib/format";
 import { href } from "../lib/router";
+import { useFailures } from "./failures";
 import { Summary, seconds } from "./History";
+import { indexesText } from "./indexes";
 import { failedCount, JobStatus, jobColumns, jobLink, Progress } from "./rows";
 
-/** How many failed, running, waiting and succeeded elements the page lists each, whatever the array's size. */
+/** How many failed, running, waiting and succeeded elements the page shows at a time, whatever the array's size. */
 const each = 20;
 
 const phaseOf = ({ state, ended }: OneOff) => {
@@ -26,7 +31,6 @@ export function ArrayPage({ team, id, waiting }: { team: string; id: string; wai
         const { array } = whole;
         const totals: Record<string, number | undefined> = array
           ? {
-              Failed: failedCount(whole),
               Running: array.launched,
               Waiting: array.count - failedCount(whole) - array.launched - array.succeeded,
               Succeeded: array.succeeded,
@@ -45,15 +49,16 @@ export function ArrayPage({ team, id, waiting }: { team: string; id: string; wai
                 Submitted by {whole.user || "an unknown user"} <Age at={whole.submitted} ago />
               </>
             }
+            actions={<KillJobAction team={team} job={whole} />}
           >
             <Head job={whole} />
-            {["Failed", "Running", "Waiting", "Succeeded"].map((phase) => {
+            {array && failedCount(whole) > 0 && <Failures team={team} whole={whole} known={jobs ?? []} columns={columns} />}
+            {(array ? ["Running", "Waiting", "Succeeded"] : ["Failed", "Running", "Waiting", "Succeeded"]).map((phase) => {
               const rows = (jobs ?? []).filter((job) => phaseOf(job) === phase);
               const total = totals[phase] ?? 0;
               return (
                 rows.length > 0 && (
                   <Section key={phase} title={phase} aside={total > rows.length && `${count(rows.length)} of ${count(total)}`}>
-                    {phase === "Failed" && array && <NextStep team={team} job={whole} />}
                     <Table
                       label={`${phase.toLowerCase()} jobs of ${id}`}
                       rows={rows}
@@ -69,6 +74,36 @@ export function ArrayPage({ team, id, waiting }: { team: string; id: string; wai
         );
       }}
     </Loaded>
+  );
+}
+
+/** Failures lists all elements that have not succeeded. known has a few elements with more details, such as their messages. */
+function Failures({ team, whole, known, columns }: { team: string; whole: OneOff; known: OneOff[]; columns: Column<OneOff>[] }) {
+  const { data, error } = useFailures(team, whole);
+  const detailed = new Map(known.filter((job) => phaseOf(job) === "Failed").map((job) => [job.id, job]));
+  const indexes = useMemo(() => data && indexesText(data.map(({ index }) => index)), [data]);
+  return (
+    <Section title="Failed" aside={`${count(failedCount(whole))} of ${count(whole.array?.count)}`}>
+      <div class="stack">
+        <NextStep team={team} job={whole} />
+        {indexes && (
+          <fieldset class="field failed-indexes" aria-label="Failed indexes">
+            <Command text={indexes} />
+          </fieldset>
+        )}
+        {error !== undefined && <Notice title="The list may be incomplete">{messageOf(error)}</Notice>}
+        <LocalTable<OneOff>
+          label={`failed jobs of ${whole.id}`}
+          limit={each}
+          rows={data ?? [...detailed.values()]}
+          columns={columns.map((column) => ({ ...column, cell: (job) => column.cell(detailed.get(job.id) ?? job) }))}
+          text={(job) => `${job.id} ${job.state} ${job.host ?? ""}${job.exit_code === undefined ? "" : ` exit code ${job.exit_code}`}`}
+          rowKey={(job) => job.id}
+          rowHref={(job) => (job.agent_id ? jobLink(team, job) : undefined)}
+          empty={null}
+        />
+      </div>
+    </Section>
   );
 }
 

@@ -2,7 +2,7 @@ import { forTeam } from "../actions/commands";
 import { useLive } from "../api/live";
 import type { JobHistory, JobUsage, OneOff } from "../api/services";
 import { Age, type Column, Loaded, LocalTable, Notice, Prose, Status, Table } from "../components";
-import { capital, dateTime, duration, megabytes, none, plural } from "../lib/format";
+import { dateTime, duration, megabytes, none, plural } from "../lib/format";
 import { to } from "../lib/router";
 
 const limit = 200;
@@ -58,7 +58,7 @@ const peakMemory = ({ usage: u }: OneOff) =>
   beside(u, u?.peak_mem_mb ? megabytes(u.peak_mem_mb) : undefined, megabytes(u?.reserved_mem_mb));
 
 const columns: Column<OneOff>[] = [
-  { title: "Job", cell: (job) => job.id },
+  { title: "Job", cell: (job) => <span class="job-id">{job.id}</span> },
   { title: "State", cell: (job) => <Status state={job.state} /> },
   { title: "Ended", kind: "number", cell: (job) => <Age at={job.ended} /> },
   { title: "User", wide: true, cell: (job) => job.user },
@@ -66,5 +66,5 @@ const columns: Column<OneOff>[] = [
   { title: "Ran", kind: "number", wide: true, cell: ({ usage }) => (usage?.tasks ? seconds(usage.run_seconds) : none) },
   { title: "CPU time of reserved", kind: "number", wide: true, cell: cpuTime },
   { title: "Peak memory of reserved", kind: "number", wide: true, cell: peakMemory },
-  { title: "Details", kind: "text", wide: true, cell: (job) => <Prose text={capital(job.message ?? "")} /> },
+  { title: "Details", kind: "text", wide: true, cell: (job) => <Prose text={job.message ?? ""} /> },
 ];

@@ -2,7 +2,7 @@ import { forTeam } from "../actions/commands";
 import type { OneOff } from "../api/services";
 import type { Task } from "../api/types";
 import { Age, type Column, Prose, Status } from "../components";
-import { capital, count, none, plural } from "../lib/format";
+import { count, none, plural, words } from "../lib/format";
 import { to } from "../lib/router";
 
 export const failedCount = ({ array }: OneOff) => array?.failed_count ?? 0;
@@ -24,14 +24,14 @@ export function jobColumns(team: string, waiting: Task[]): Column<OneOff>[] {
     const cause = job.waits_for === "capacity" && waiting.find((task) => task.team === team && isOwn(task))?.message;
     return `Waits for ${job.waits_for}${cause ? `: ${cause}` : ""}`;
   };
-  const exit = ({ exit_code }: OneOff) => (exit_code === undefined ? "" : `exit code ${exit_code}`);
+  const exit = ({ exit_code, reason }: OneOff) => (exit_code === undefined ? words(reason ?? "") : `Exit code ${exit_code}`);
   const details = (job: OneOff) => <Prose text={forTeam(withAdvice(reason(job) || (job.message ?? exit(job)), job), team)} />;
   return [
     {
       title: "Job",
       cell: (job) => (
         <>
-          {job.id}
+          <span class="job-id">{job.id}</span>
           <span class="row-note">{note(job)}</span>
           {job.array && !job.gang && <Bar job={job} />}
           <span class="queue-reason">{details(job)}</span>
@@ -93,7 +93,7 @@ function withAdvice(details: string, { array, hint, preemptions, starved, to_ord
     hint && !details.includes(hint) && hint,
     to_ordinary && !hint?.includes(to_ordinary) && `to make it ordinary: ${to_ordinary}`,
   ];
-  return capital(parts.filter(Boolean).join("; "));
+  return parts.filter(Boolean).join("; ");
 }
 
 /** JobStatus does not show a job as good if it is starved, if an element has failed, or if the agent of one is silent. */

@@ -1,7 +1,7 @@
 import { QuotaAction } from "../actions/QuotaAction";
 import { useLive } from "../api/live";
 import type { History, RoleDetail } from "../api/types";
-import { Chart, Grid, Loaded, Page, Section, UsageCharts } from "../components";
+import { Chart, Empty, Grid, Loaded, Page, Section, UsageCharts } from "../components";
 import { FrameworkTable } from "../frameworks/Frameworks";
 import { useMesos, useRoleWord } from "../frameworks/mesos";
 import { amounts, capital, cpus, percent, plural } from "../lib/format";
@@ -14,6 +14,15 @@ export function RolePage({ name }: { name: string }) {
   const history = useLive<History>("views/history", { role: name }).data;
   const mesos = useMesos();
   const word = useRoleWord();
+  if (live.data?.unused) {
+    return (
+      <Page title={capital(word)} crumbs={[[`${capital(word)}s`, href(["roles"])]]}>
+        <Empty title={`No such ${word}`}>
+          No team has the name {name}, and nothing uses it. Press <kbd>/</kbd> to search.
+        </Empty>
+      </Page>
+    );
+  }
   return (
     <Loaded live={live} what={word} page>
       {(role) => (

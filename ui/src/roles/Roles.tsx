@@ -24,14 +24,15 @@ export function Roles({ path }: SectionProps) {
       <ShareChart />
       <LiveTable
         path="views/roles"
+        params={{ teams: true }}
         label={`${word}s`}
         columns={[{ title: capital(word), sort: "name", cell: (r: Role) => r.name }, ...columns]}
         sort="name"
         rowKey={(r) => r.name}
         rowHref={(r) => to.role(r.name)}
         empty={
-          <Empty title={`No ${word} uses the cluster`} command="mezzo roles quota --help">
-            A {word} appears here when it runs something, or when it gets a quota or a weight.
+          <Empty title={`You see no ${word}`} command="mezzo team add --help">
+            An admin can add a team, or add you to one.
           </Empty>
         }
       />

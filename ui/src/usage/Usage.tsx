@@ -1,8 +1,8 @@
-import { useEffect, useState } from "preact/hooks";
-import { ApiError, get, keyedURL, messageOf } from "../api/http";
+import { useState } from "preact/hooks";
+import { useAnswer } from "../api/answer";
+import { get, keyedURL, messageOf } from "../api/http";
 import { Choice, type Column, Empty, Loading, LocalTable, Notice, Page, Section, Status, Table, UsageBar } from "../components";
 import { count, type Format, none } from "../lib/format";
-import { useResult } from "../lib/result";
 import { useParam } from "../lib/router";
 import { useTeam } from "../lib/team";
 
@@ -107,12 +107,8 @@ export function Usage() {
   const days = periods.find(([value]) => value === chosen)?.[0] ?? "30";
   const params = { for_team: team, from: new Date(Date.now() - (Number(days) - 1) * dayLength).toISOString().slice(0, 10) };
   const [attempt, setAttempt] = useState(0);
-  const { data, error, pending } = useResult(`${team} ${days} ${attempt}`, () => get<Report>("daily-usage", params));
-  useEffect(() => {
-    if (pending || !(error instanceof ApiError && error.transient)) return;
-    const timer = setTimeout(() => setAttempt(attempt + 1), 2000);
-    return () => clearTimeout(timer);
-  }, [pending, error]);
+  const answer = useAnswer(`${team} ${days} ${attempt}`, () => get<Report>("daily-usage", params));
+  const { data, error } = answer.pending ? { data: undefined, error: undefined } : answer; // never another team's figures
   const actions = (
     <>
       <Choice label="Period" options={periods} value={days} onChange={choose} />

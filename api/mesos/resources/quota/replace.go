@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -41,6 +42,17 @@ func (l *Ledger) Replace(quotas map[string]Quota, capacity resources.Quantities,
 	}
 	for _, role := range roles {
 		l.set(role, proposed[role])
+	}
+	return nil
+}
+
+// CheckUnchanged returns errs.Conflict unless the roles have the expected quotas. A zero Quota expects none.
+func (l *Ledger) CheckUnchanged(expected map[string]Quota) error {
+	for _, role := range slices.Sorted(maps.Keys(expected)) {
+		want, have := expected[role], cmp.Or(l.quotas[role], &Quota{})
+		if !slices.Equal(want.Guarantee, have.Guarantee) || !slices.Equal(want.Limit, have.Limit) {
+			return fmt.Errorf("the quota of role %q has changed meanwhile; check it, and try again: %w", role, errs.Conflict)
+		}
 	}
 	return nil
 }

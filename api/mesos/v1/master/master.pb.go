@@ -2210,10 +2210,13 @@ type Call_UpdateQuota struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Skip the checks that the cluster can hold all guarantees, and that limits
 	// are not exceeded already.
-	Force         *bool                `protobuf:"varint,1,opt,name=force" json:"force,omitempty"`
-	QuotaConfigs  []*quota.QuotaConfig `protobuf:"bytes,2,rep,name=quota_configs,json=quotaConfigs" json:"quota_configs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Force        *bool                `protobuf:"varint,1,opt,name=force" json:"force,omitempty"`
+	QuotaConfigs []*quota.QuotaConfig `protobuf:"bytes,2,rep,name=quota_configs,json=quotaConfigs" json:"quota_configs,omitempty"`
+	// A mezzo extension: the call fails with status 409, and changes nothing, unless
+	// these roles have exactly these quotas now. A config without amounts means none.
+	ExpectedConfigs []*quota.QuotaConfig `protobuf:"bytes,1001,rep,name=expected_configs,json=expectedConfigs" json:"expected_configs,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Call_UpdateQuota) Reset() {
@@ -2256,6 +2259,13 @@ func (x *Call_UpdateQuota) GetForce() bool {
 func (x *Call_UpdateQuota) GetQuotaConfigs() []*quota.QuotaConfig {
 	if x != nil {
 		return x.QuotaConfigs
+	}
+	return nil
+}
+
+func (x *Call_UpdateQuota) GetExpectedConfigs() []*quota.QuotaConfig {
+	if x != nil {
+		return x.ExpectedConfigs
 	}
 	return nil
 }
@@ -5873,7 +5883,7 @@ var File_mesos_v1_master_master_proto protoreflect.FileDescriptor
 
 const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\n" +
-	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x1ewire/condition/condition.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1awire/history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x16wire/usage/usage.proto\"\x9a1\n" +
+	"\x1cmesos/v1/master/master.proto\x12\x0fmesos.v1.master\x1a\x1ewire/condition/condition.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1awire/history/history.proto\x1a\x16mesos/v1/command.proto\x1a\x18mesos/v1/framework.proto\x1a\x11mesos/v1/id.proto\x1a&mesos/v1/maintenance/maintenance.proto\x1a\x13mesos/v1/node.proto\x1a\x14mesos/v1/offer.proto\x1a\x1amesos/v1/quota/quota.proto\x1a\x17mesos/v1/resource.proto\x1a\"mesos/v1/scheduler/scheduler.proto\x1a\x13mesos/v1/task.proto\x1a\x14mesos/v1/value.proto\x1a\x16wire/usage/usage.proto\"\xe41\n" +
 	"\x04Call\x12.\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1a.mesos.v1.master.Call.TypeR\x04type\x12A\n" +
 	"\vget_metrics\x18\x02 \x01(\v2 .mesos.v1.master.Call.GetMetricsR\n" +
@@ -5973,10 +5983,11 @@ const file_mesos_v1_master_master_proto_rawDesc = "" +
 	"\fShrinkVolume\x12,\n" +
 	"\bagent_id\x18\x01 \x01(\v2\x11.mesos.v1.AgentIDR\aagentId\x12*\n" +
 	"\x06volume\x18\x02 \x02(\v2\x12.mesos.v1.ResourceR\x06volume\x122\n" +
-	"\bsubtract\x18\x03 \x02(\v2\x16.mesos.v1.Value.ScalarR\bsubtract\x1ae\n" +
+	"\bsubtract\x18\x03 \x02(\v2\x16.mesos.v1.Value.ScalarR\bsubtract\x1a\xae\x01\n" +
 	"\vUpdateQuota\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\x12@\n" +
-	"\rquota_configs\x18\x02 \x03(\v2\x1b.mesos.v1.quota.QuotaConfigR\fquotaConfigs\x1a\xe2\x01\n" +
+	"\rquota_configs\x18\x02 \x03(\v2\x1b.mesos.v1.quota.QuotaConfigR\fquotaConfigs\x12G\n" +
+	"\x10expected_configs\x18\xe9\a \x03(\v2\x1b.mesos.v1.quota.QuotaConfigR\x0fexpectedConfigs\x1a\xe2\x01\n" +
 	"\n" +
 	"DrainAgent\x12,\n" +
 	"\bagent_id\x18\x01 \x02(\v2\x11.mesos.v1.AgentIDR\aagentId\x12C\n" +
@@ -6632,121 +6643,122 @@ var file_mesos_v1_master_master_proto_depIdxs = []int32{
 	87,  // 90: mesos.v1.master.Call.ShrinkVolume.volume:type_name -> mesos.v1.Resource
 	92,  // 91: mesos.v1.master.Call.ShrinkVolume.subtract:type_name -> mesos.v1.Value.Scalar
 	93,  // 92: mesos.v1.master.Call.UpdateQuota.quota_configs:type_name -> mesos.v1.quota.QuotaConfig
-	86,  // 93: mesos.v1.master.Call.DrainAgent.agent_id:type_name -> mesos.v1.AgentID
-	94,  // 94: mesos.v1.master.Call.DrainAgent.max_grace_period:type_name -> google.protobuf.Duration
-	94,  // 95: mesos.v1.master.Call.DrainAgent.job_deadline:type_name -> google.protobuf.Duration
-	86,  // 96: mesos.v1.master.Call.DeactivateAgent.agent_id:type_name -> mesos.v1.AgentID
-	86,  // 97: mesos.v1.master.Call.ReactivateAgent.agent_id:type_name -> mesos.v1.AgentID
-	91,  // 98: mesos.v1.master.Call.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
-	95,  // 99: mesos.v1.master.Call.KillTask.task_id:type_name -> mesos.v1.TaskID
-	96,  // 100: mesos.v1.master.Call.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
-	91,  // 101: mesos.v1.master.Call.Explain.framework_id:type_name -> mesos.v1.FrameworkID
-	86,  // 102: mesos.v1.master.Call.Explain.agent_id:type_name -> mesos.v1.AgentID
-	94,  // 103: mesos.v1.master.Call.RotateAuthority.notice:type_name -> google.protobuf.Duration
-	97,  // 104: mesos.v1.master.Call.GetHistory.query:type_name -> mezzo.history.v1.Query
-	86,  // 105: mesos.v1.master.Call.GetHistory.agent_ids:type_name -> mesos.v1.AgentID
-	98,  // 106: mesos.v1.master.Response.GetFlags.flags:type_name -> mesos.v1.Flag
-	99,  // 107: mesos.v1.master.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
-	100, // 108: mesos.v1.master.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
-	101, // 109: mesos.v1.master.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
-	47,  // 110: mesos.v1.master.Response.GetState.get_tasks:type_name -> mesos.v1.master.Response.GetTasks
-	46,  // 111: mesos.v1.master.Response.GetState.get_executors:type_name -> mesos.v1.master.Response.GetExecutors
-	45,  // 112: mesos.v1.master.Response.GetState.get_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks
-	44,  // 113: mesos.v1.master.Response.GetState.get_agents:type_name -> mesos.v1.master.Response.GetAgents
-	61,  // 114: mesos.v1.master.Response.GetAgents.agents:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	102, // 115: mesos.v1.master.Response.GetAgents.recovered_agents:type_name -> mesos.v1.AgentInfo
-	62,  // 116: mesos.v1.master.Response.GetAgents.unreachable_agents:type_name -> mesos.v1.master.Response.GetAgents.UnreachableAgent
-	63,  // 117: mesos.v1.master.Response.GetAgents.suspect_agents:type_name -> mesos.v1.master.Response.GetAgents.SuspectAgent
-	86,  // 118: mesos.v1.master.Response.GetAgents.gone_agents:type_name -> mesos.v1.AgentID
-	64,  // 119: mesos.v1.master.Response.GetAgents.expired_agents:type_name -> mesos.v1.master.Response.GetAgents.ExpiredAgent
-	66,  // 120: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	66,  // 121: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	103, // 122: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
-	67,  // 123: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	67,  // 124: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
-	104, // 125: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
-	104, // 126: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
-	104, // 127: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
-	104, // 128: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
-	104, // 129: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
-	105, // 130: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
-	85,  // 131: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
-	106, // 132: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
-	107, // 133: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
-	88,  // 134: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
-	108, // 135: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
-	109, // 136: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
-	68,  // 137: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
-	69,  // 138: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	110, // 139: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
-	69,  // 140: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
-	71,  // 141: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
-	91,  // 142: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
-	110, // 143: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
-	72,  // 144: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
-	111, // 145: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
-	73,  // 146: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
-	74,  // 147: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
-	102, // 148: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
-	110, // 149: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
-	110, // 150: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
-	87,  // 151: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
-	87,  // 152: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
-	87,  // 153: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
-	112, // 154: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
-	65,  // 155: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
-	113, // 156: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
-	110, // 157: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
-	114, // 158: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
-	115, // 159: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
-	110, // 160: mesos.v1.master.Response.GetAgents.Agent.disk_reverted:type_name -> mesos.v1.TimeInfo
-	86,  // 161: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
-	110, // 162: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
-	113, // 163: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
-	110, // 164: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	86,  // 165: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
-	110, // 166: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
-	86,  // 167: mesos.v1.master.Response.GetAgents.ExpiredAgent.agent_id:type_name -> mesos.v1.AgentID
-	116, // 168: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
-	87,  // 169: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
-	103, // 170: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
-	110, // 171: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
-	110, // 172: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
-	110, // 173: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
-	117, // 174: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
-	118, // 175: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
-	87,  // 176: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
-	87,  // 177: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
-	119, // 178: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
-	120, // 179: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
-	110, // 180: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
-	121, // 181: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
-	86,  // 182: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
-	110, // 183: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
-	110, // 184: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
-	86,  // 185: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
-	110, // 186: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
-	120, // 187: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
-	70,  // 188: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
-	91,  // 189: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
-	110, // 190: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
-	86,  // 191: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
-	110, // 192: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
-	43,  // 193: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
-	104, // 194: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
-	91,  // 195: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
-	122, // 196: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
-	123, // 197: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
-	61,  // 198: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
-	86,  // 199: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
-	66,  // 200: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	66,  // 201: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
-	103, // 202: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
-	203, // [203:203] is the sub-list for method output_type
-	203, // [203:203] is the sub-list for method input_type
-	203, // [203:203] is the sub-list for extension type_name
-	203, // [203:203] is the sub-list for extension extendee
-	0,   // [0:203] is the sub-list for field type_name
+	93,  // 93: mesos.v1.master.Call.UpdateQuota.expected_configs:type_name -> mesos.v1.quota.QuotaConfig
+	86,  // 94: mesos.v1.master.Call.DrainAgent.agent_id:type_name -> mesos.v1.AgentID
+	94,  // 95: mesos.v1.master.Call.DrainAgent.max_grace_period:type_name -> google.protobuf.Duration
+	94,  // 96: mesos.v1.master.Call.DrainAgent.job_deadline:type_name -> google.protobuf.Duration
+	86,  // 97: mesos.v1.master.Call.DeactivateAgent.agent_id:type_name -> mesos.v1.AgentID
+	86,  // 98: mesos.v1.master.Call.ReactivateAgent.agent_id:type_name -> mesos.v1.AgentID
+	91,  // 99: mesos.v1.master.Call.KillTask.framework_id:type_name -> mesos.v1.FrameworkID
+	95,  // 100: mesos.v1.master.Call.KillTask.task_id:type_name -> mesos.v1.TaskID
+	96,  // 101: mesos.v1.master.Call.KillTask.kill_policy:type_name -> mesos.v1.KillPolicy
+	91,  // 102: mesos.v1.master.Call.Explain.framework_id:type_name -> mesos.v1.FrameworkID
+	86,  // 103: mesos.v1.master.Call.Explain.agent_id:type_name -> mesos.v1.AgentID
+	94,  // 104: mesos.v1.master.Call.RotateAuthority.notice:type_name -> google.protobuf.Duration
+	97,  // 105: mesos.v1.master.Call.GetHistory.query:type_name -> mezzo.history.v1.Query
+	86,  // 106: mesos.v1.master.Call.GetHistory.agent_ids:type_name -> mesos.v1.AgentID
+	98,  // 107: mesos.v1.master.Response.GetFlags.flags:type_name -> mesos.v1.Flag
+	99,  // 108: mesos.v1.master.Response.GetVersion.version_info:type_name -> mesos.v1.VersionInfo
+	100, // 109: mesos.v1.master.Response.GetMetrics.metrics:type_name -> mesos.v1.Metric
+	101, // 110: mesos.v1.master.Response.ListFiles.file_infos:type_name -> mesos.v1.FileInfo
+	47,  // 111: mesos.v1.master.Response.GetState.get_tasks:type_name -> mesos.v1.master.Response.GetTasks
+	46,  // 112: mesos.v1.master.Response.GetState.get_executors:type_name -> mesos.v1.master.Response.GetExecutors
+	45,  // 113: mesos.v1.master.Response.GetState.get_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks
+	44,  // 114: mesos.v1.master.Response.GetState.get_agents:type_name -> mesos.v1.master.Response.GetAgents
+	61,  // 115: mesos.v1.master.Response.GetAgents.agents:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	102, // 116: mesos.v1.master.Response.GetAgents.recovered_agents:type_name -> mesos.v1.AgentInfo
+	62,  // 117: mesos.v1.master.Response.GetAgents.unreachable_agents:type_name -> mesos.v1.master.Response.GetAgents.UnreachableAgent
+	63,  // 118: mesos.v1.master.Response.GetAgents.suspect_agents:type_name -> mesos.v1.master.Response.GetAgents.SuspectAgent
+	86,  // 119: mesos.v1.master.Response.GetAgents.gone_agents:type_name -> mesos.v1.AgentID
+	64,  // 120: mesos.v1.master.Response.GetAgents.expired_agents:type_name -> mesos.v1.master.Response.GetAgents.ExpiredAgent
+	66,  // 121: mesos.v1.master.Response.GetFrameworks.frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	66,  // 122: mesos.v1.master.Response.GetFrameworks.completed_frameworks:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	103, // 123: mesos.v1.master.Response.GetFrameworks.recovered_frameworks:type_name -> mesos.v1.FrameworkInfo
+	67,  // 124: mesos.v1.master.Response.GetExecutors.executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	67,  // 125: mesos.v1.master.Response.GetExecutors.orphan_executors:type_name -> mesos.v1.master.Response.GetExecutors.Executor
+	104, // 126: mesos.v1.master.Response.GetTasks.pending_tasks:type_name -> mesos.v1.Task
+	104, // 127: mesos.v1.master.Response.GetTasks.tasks:type_name -> mesos.v1.Task
+	104, // 128: mesos.v1.master.Response.GetTasks.completed_tasks:type_name -> mesos.v1.Task
+	104, // 129: mesos.v1.master.Response.GetTasks.orphan_tasks:type_name -> mesos.v1.Task
+	104, // 130: mesos.v1.master.Response.GetTasks.unreachable_tasks:type_name -> mesos.v1.Task
+	105, // 131: mesos.v1.master.Response.GetRoles.roles:type_name -> mesos.v1.Role
+	85,  // 132: mesos.v1.master.Response.GetWeights.weight_infos:type_name -> mesos.v1.WeightInfo
+	106, // 133: mesos.v1.master.Response.GetMaster.master_info:type_name -> mesos.v1.MasterInfo
+	107, // 134: mesos.v1.master.Response.GetMaintenanceStatus.status:type_name -> mesos.v1.maintenance.ClusterStatus
+	88,  // 135: mesos.v1.master.Response.GetMaintenanceSchedule.schedule:type_name -> mesos.v1.maintenance.Schedule
+	108, // 136: mesos.v1.master.Response.GetQuota.status:type_name -> mesos.v1.quota.QuotaStatus
+	109, // 137: mesos.v1.master.Response.GetOperations.operations:type_name -> mesos.v1.Operation
+	68,  // 138: mesos.v1.master.Response.GetAuthority.authorities:type_name -> mesos.v1.master.Response.GetAuthority.Authority
+	69,  // 139: mesos.v1.master.Response.GetAuthority.machines:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	110, // 140: mesos.v1.master.Response.GetAuthority.next_step:type_name -> mesos.v1.TimeInfo
+	69,  // 141: mesos.v1.master.Response.RevokeMachine.machine:type_name -> mesos.v1.master.Response.GetAuthority.Machine
+	71,  // 142: mesos.v1.master.Response.Explain.standings:type_name -> mesos.v1.master.Response.Explain.Standing
+	91,  // 143: mesos.v1.master.Response.Explain.framework_id:type_name -> mesos.v1.FrameworkID
+	110, // 144: mesos.v1.master.Response.Explain.oldest_offer:type_name -> mesos.v1.TimeInfo
+	72,  // 145: mesos.v1.master.Response.Explain.holders:type_name -> mesos.v1.master.Response.Explain.Holder
+	111, // 146: mesos.v1.master.Response.GetHistory.records:type_name -> mezzo.history.v1.Record
+	73,  // 147: mesos.v1.master.Response.GetHistory.unheard:type_name -> mesos.v1.master.Response.GetHistory.Unheard
+	74,  // 148: mesos.v1.master.Response.GetSecrets.secrets:type_name -> mesos.v1.master.Response.GetSecrets.Secret
+	102, // 149: mesos.v1.master.Response.GetAgents.Agent.agent_info:type_name -> mesos.v1.AgentInfo
+	110, // 150: mesos.v1.master.Response.GetAgents.Agent.registered_time:type_name -> mesos.v1.TimeInfo
+	110, // 151: mesos.v1.master.Response.GetAgents.Agent.reregistered_time:type_name -> mesos.v1.TimeInfo
+	87,  // 152: mesos.v1.master.Response.GetAgents.Agent.total_resources:type_name -> mesos.v1.Resource
+	87,  // 153: mesos.v1.master.Response.GetAgents.Agent.allocated_resources:type_name -> mesos.v1.Resource
+	87,  // 154: mesos.v1.master.Response.GetAgents.Agent.offered_resources:type_name -> mesos.v1.Resource
+	112, // 155: mesos.v1.master.Response.GetAgents.Agent.capabilities:type_name -> mesos.v1.AgentInfo.Capability
+	65,  // 156: mesos.v1.master.Response.GetAgents.Agent.resource_providers:type_name -> mesos.v1.master.Response.GetAgents.Agent.ResourceProvider
+	113, // 157: mesos.v1.master.Response.GetAgents.Agent.drain_info:type_name -> mesos.v1.DrainInfo
+	110, // 158: mesos.v1.master.Response.GetAgents.Agent.estimated_drain_start_time:type_name -> mesos.v1.TimeInfo
+	114, // 159: mesos.v1.master.Response.GetAgents.Agent.unavailability:type_name -> mesos.v1.Unavailability
+	115, // 160: mesos.v1.master.Response.GetAgents.Agent.conditions:type_name -> mezzo.condition.v1.Condition
+	110, // 161: mesos.v1.master.Response.GetAgents.Agent.disk_reverted:type_name -> mesos.v1.TimeInfo
+	86,  // 162: mesos.v1.master.Response.GetAgents.UnreachableAgent.agent_id:type_name -> mesos.v1.AgentID
+	110, // 163: mesos.v1.master.Response.GetAgents.UnreachableAgent.unreachable_time:type_name -> mesos.v1.TimeInfo
+	113, // 164: mesos.v1.master.Response.GetAgents.UnreachableAgent.drain_info:type_name -> mesos.v1.DrainInfo
+	110, // 165: mesos.v1.master.Response.GetAgents.UnreachableAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	86,  // 166: mesos.v1.master.Response.GetAgents.SuspectAgent.agent_id:type_name -> mesos.v1.AgentID
+	110, // 167: mesos.v1.master.Response.GetAgents.SuspectAgent.silent_since:type_name -> mesos.v1.TimeInfo
+	86,  // 168: mesos.v1.master.Response.GetAgents.ExpiredAgent.agent_id:type_name -> mesos.v1.AgentID
+	116, // 169: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.resource_provider_info:type_name -> mesos.v1.ResourceProviderInfo
+	87,  // 170: mesos.v1.master.Response.GetAgents.Agent.ResourceProvider.total_resources:type_name -> mesos.v1.Resource
+	103, // 171: mesos.v1.master.Response.GetFrameworks.Framework.framework_info:type_name -> mesos.v1.FrameworkInfo
+	110, // 172: mesos.v1.master.Response.GetFrameworks.Framework.registered_time:type_name -> mesos.v1.TimeInfo
+	110, // 173: mesos.v1.master.Response.GetFrameworks.Framework.reregistered_time:type_name -> mesos.v1.TimeInfo
+	110, // 174: mesos.v1.master.Response.GetFrameworks.Framework.unregistered_time:type_name -> mesos.v1.TimeInfo
+	117, // 175: mesos.v1.master.Response.GetFrameworks.Framework.offers:type_name -> mesos.v1.Offer
+	118, // 176: mesos.v1.master.Response.GetFrameworks.Framework.inverse_offers:type_name -> mesos.v1.InverseOffer
+	87,  // 177: mesos.v1.master.Response.GetFrameworks.Framework.allocated_resources:type_name -> mesos.v1.Resource
+	87,  // 178: mesos.v1.master.Response.GetFrameworks.Framework.offered_resources:type_name -> mesos.v1.Resource
+	119, // 179: mesos.v1.master.Response.GetFrameworks.Framework.offer_constraints:type_name -> mesos.v1.scheduler.OfferConstraints
+	120, // 180: mesos.v1.master.Response.GetFrameworks.Framework.requests:type_name -> mesos.v1.Request
+	110, // 181: mesos.v1.master.Response.GetFrameworks.Framework.oldest_offer_time:type_name -> mesos.v1.TimeInfo
+	121, // 182: mesos.v1.master.Response.GetExecutors.Executor.executor_info:type_name -> mesos.v1.ExecutorInfo
+	86,  // 183: mesos.v1.master.Response.GetExecutors.Executor.agent_id:type_name -> mesos.v1.AgentID
+	110, // 184: mesos.v1.master.Response.GetAuthority.Authority.expires:type_name -> mesos.v1.TimeInfo
+	110, // 185: mesos.v1.master.Response.GetAuthority.Machine.last_seen:type_name -> mesos.v1.TimeInfo
+	86,  // 186: mesos.v1.master.Response.Explain.Reason.example:type_name -> mesos.v1.AgentID
+	110, // 187: mesos.v1.master.Response.Explain.Reason.until:type_name -> mesos.v1.TimeInfo
+	120, // 188: mesos.v1.master.Response.Explain.Standing.requests:type_name -> mesos.v1.Request
+	70,  // 189: mesos.v1.master.Response.Explain.Standing.reasons:type_name -> mesos.v1.master.Response.Explain.Reason
+	91,  // 190: mesos.v1.master.Response.Explain.Holder.framework_id:type_name -> mesos.v1.FrameworkID
+	110, // 191: mesos.v1.master.Response.Explain.Holder.oldest_offer:type_name -> mesos.v1.TimeInfo
+	86,  // 192: mesos.v1.master.Response.GetHistory.Unheard.agent_id:type_name -> mesos.v1.AgentID
+	110, // 193: mesos.v1.master.Response.GetSecrets.Secret.updated:type_name -> mesos.v1.TimeInfo
+	43,  // 194: mesos.v1.master.Event.Subscribed.get_state:type_name -> mesos.v1.master.Response.GetState
+	104, // 195: mesos.v1.master.Event.TaskAdded.task:type_name -> mesos.v1.Task
+	91,  // 196: mesos.v1.master.Event.TaskUpdated.framework_id:type_name -> mesos.v1.FrameworkID
+	122, // 197: mesos.v1.master.Event.TaskUpdated.status:type_name -> mesos.v1.TaskStatus
+	123, // 198: mesos.v1.master.Event.TaskUpdated.state:type_name -> mesos.v1.TaskState
+	61,  // 199: mesos.v1.master.Event.AgentAdded.agent:type_name -> mesos.v1.master.Response.GetAgents.Agent
+	86,  // 200: mesos.v1.master.Event.AgentRemoved.agent_id:type_name -> mesos.v1.AgentID
+	66,  // 201: mesos.v1.master.Event.FrameworkAdded.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	66,  // 202: mesos.v1.master.Event.FrameworkUpdated.framework:type_name -> mesos.v1.master.Response.GetFrameworks.Framework
+	103, // 203: mesos.v1.master.Event.FrameworkRemoved.framework_info:type_name -> mesos.v1.FrameworkInfo
+	204, // [204:204] is the sub-list for method output_type
+	204, // [204:204] is the sub-list for method input_type
+	204, // [204:204] is the sub-list for extension type_name
+	204, // [204:204] is the sub-list for extension extendee
+	0,   // [0:204] is the sub-list for field type_name
 }
 
 func init() { file_mesos_v1_master_master_proto_init() }

@@ -923,6 +923,14 @@ class ServicesCommand(TypedDict):
     volume: NotRequired[str]
 
 
+class ServicesCommands(TypedDict):
+    """Commands lists the commands that the leader would accept from the caller now, for one service or for a whole project. It covers
+    Restart, Retry, Scale, RunNow and Rollback. A listed command may still ask a DataQuestion, and Scale may refuse a number."""
+
+    releases: NotRequired[list[int] | None]
+    verbs: NotRequired[list[ServicesVerb] | None]
+
+
 ServicesCopyKind: TypeAlias = 'Literal["replaced", "deleted", "unclaimed"]'
 
 
@@ -1133,6 +1141,23 @@ class ServicesFailures(TypedDict):
     failures: NotRequired[list[ServicesFailure] | None]
 
 
+class ServicesFollower(TypedDict):
+    """Follower is a job, an array or a gang that waits for the end of another one."""
+
+    after: str
+    elements: NotRequired[int]
+    id: str
+    user: NotRequired[str]
+
+
+class ServicesFoundJobs(TypedDict):
+    """FoundJobs has the one-off jobs, arrays and gangs that match a search, whether they wait, run or have ended. It has the best matches
+    of each team. An element or a rank matches only its whole ID, or NAME.INDEX."""
+
+    jobs: NotRequired[list[ServicesOneOff] | None]
+    unknown_teams: NotRequired[list[str]]
+
+
 ServicesIndexList: TypeAlias = 'list[int] | str'
 
 
@@ -1168,6 +1193,18 @@ class ServicesKeptResults(TypedDict):
     jobs: int
     latest: NotRequired[list[str]]
     team: str
+
+
+class ServicesKillPlan(TypedDict):
+    """KillPlan says what a OneOffKill would do now."""
+
+    dropped: NotRequired[list[ServicesFollower]]
+    job: ServicesOneOff
+    more_dropped: NotRequired[int]
+    more_released: NotRequired[int]
+    released: NotRequired[list[ServicesFollower]]
+    running: int
+    waiting: int
 
 
 class ServicesNextStep(TypedDict):
@@ -1460,6 +1497,13 @@ class ServicesQueueDefaults(TypedDict):
     team: NotRequired[str]
 
 
+class ServicesQueues(TypedDict):
+    """Queues has the beginning of the Queue of each team in which a one-off job waits or runs, sorted by team."""
+
+    queues: NotRequired[list[ServicesTeamQueue] | None]
+    unknown_teams: NotRequired[list[str]]
+
+
 class ServicesRelease(TypedDict):
     """Release is the state of a whole project after one submission that has changed it."""
 
@@ -1742,6 +1786,14 @@ class ServicesTask(TypedDict):
     state: str
     version: int
     was_ready: NotRequired[bool]
+
+
+class ServicesTeamQueue(TypedDict):
+    """TeamQueue is the beginning of one team's Queue."""
+
+    jobs: NotRequired[list[ServicesOneOff] | None]
+    omitted: NotRequired[int]
+    team: str
 
 
 class ServicesTeamUpdate(TypedDict):
@@ -2900,6 +2952,13 @@ class ViewsQuota(TypedDict):
     limit: dict[str, float]
 
 
+class ViewsQuotaPlan(TypedDict):
+    """QuotaPlan is the answer to GET /views/quota-plan. It says whether UPDATE_QUOTA would accept a role's new quota now."""
+
+    needs_force: NotRequired[bool]
+    refusal: NotRequired[str]
+
+
 class ViewsReason(TypedDict):
     """Reason is why some agents are not offered."""
 
@@ -2972,6 +3031,7 @@ class ViewsRoleDetail(TypedDict):
     reserved: ViewsAmounts
     share: float
     tasks: int
+    unused: NotRequired[bool]
     used: ViewsUsage
     weight: float
 
@@ -2998,6 +3058,7 @@ class ViewsSearch(TypedDict):
     """Search is the answer to GET /views/search."""
 
     hits: list[ViewsHit]
+    incomplete: NotRequired[str]
 
 
 class ViewsServiceUsage(TypedDict):

@@ -203,6 +203,11 @@ class Operations:
         request = Request("POST", "/services/command", body=body)
         return cast('api.ServicesPlan', self.transport.json(request))
 
+    def list_commands(self, *, team: str | None = None, project: str | None = None, service: str | None = None) -> api.ServicesCommands:
+        """List the commands that a project or a service would accept."""
+        request = Request("GET", "/services/commands", query={"team": team, "project": project, "service": service})
+        return cast('api.ServicesCommands', self.transport.json(request))
+
     def plan_drain(self, agent: list[str], *, grace: str | None = None, job_deadline: str | None = None) -> api.ServicesDrainPlan:
         """Find out what a drain would move and stop."""
         request = Request("GET", "/services/drain", query={"agent": agent, "grace": grace, "job_deadline": job_deadline})
@@ -263,6 +268,11 @@ class Operations:
         request = Request("POST", "/services/one-offs/kill", body=body)
         return cast('api.ServicesOneOff', self.transport.json(request))
 
+    def plan_one_off_kill(self, id: str, *, team: str | None = None) -> api.ServicesKillPlan:
+        """Find out what the kill of a one-off job would end."""
+        request = Request("GET", "/services/one-offs/kill/plan", query={"id": id, "team": team})
+        return cast('api.ServicesKillPlan', self.transport.json(request))
+
     def get_next_steps(self, id: str, *, team: str | None = None) -> api.ServicesNextSteps:
         """List the commands that would help with a job's failures or lost results."""
         request = Request("GET", "/services/one-offs/next", query={"id": id, "team": team})
@@ -273,10 +283,20 @@ class Operations:
         request = Request("GET", "/services/one-offs/queue", query={"team": team, "array": array, "each": each})
         return cast('api.ServicesQueue', self.transport.json(request))
 
+    def list_queues(self, *, team: str | None = None) -> api.ServicesQueues:
+        """List the first jobs of each team's queue."""
+        request = Request("GET", "/services/one-offs/queues", query={"team": team})
+        return cast('api.ServicesQueues', self.transport.json(request))
+
     def retry_one_off(self, body: api.ServicesOneOffRetry) -> api.ServicesRetried:
         """Run what has failed of a one-off job again."""
         request = Request("POST", "/services/one-offs/retry", body=body)
         return cast('api.ServicesRetried', self.transport.json(request))
+
+    def search_one_offs(self, q: str, *, team: str | None = None, limit: int | None = None) -> api.ServicesFoundJobs:
+        """Find one-off jobs by parts of their names or IDs."""
+        request = Request("GET", "/services/one-offs/search", query={"q": q, "team": team, "limit": limit})
+        return cast('api.ServicesFoundJobs', self.transport.json(request))
 
     def submit_one_off(self, body: api.ServicesOneOffSubmission) -> api.ServicesOneOff:
         """Run a task once."""
@@ -518,14 +538,19 @@ class Operations:
         request = Request("GET", "/views/overview", query={"current": current})
         return cast('api.ViewsOverview', self.transport.json(request))
 
+    def view_quota-plan(self, id: str, *, current: bool | None = None, guarantees: str | None = None, limits: str | None = None) -> api.ViewsQuotaPlan:
+        """Find out whether a new quota would be accepted."""
+        request = Request("GET", "/views/quota-plan", query={"current": current, "guarantees": guarantees, "id": id, "limits": limits})
+        return cast('api.ViewsQuotaPlan', self.transport.json(request))
+
     def view_role(self, id: str, *, current: bool | None = None) -> api.ViewsRoleDetail:
         """Get one role."""
         request = Request("GET", "/views/role", query={"current": current, "id": id})
         return cast('api.ViewsRoleDetail', self.transport.json(request))
 
-    def view_roles(self, *, current: bool | None = None, cursor: str | None = None, limit: int | None = None, q: str | None = None, sort: str | None = None, state: str | None = None) -> api.ViewsRoleList:
+    def view_roles(self, *, current: bool | None = None, cursor: str | None = None, limit: int | None = None, q: str | None = None, sort: str | None = None, state: str | None = None, teams: bool | None = None) -> api.ViewsRoleList:
         """List roles."""
-        request = Request("GET", "/views/roles", query={"current": current, "cursor": cursor, "limit": limit, "q": q, "sort": sort, "state": state})
+        request = Request("GET", "/views/roles", query={"current": current, "cursor": cursor, "limit": limit, "q": q, "sort": sort, "state": state, "teams": teams})
         return cast('api.ViewsRoleList', self.transport.json(request))
 
     def view_search(self, *, current: bool | None = None, limit: int | None = None, q: str | None = None) -> api.ViewsSearch:

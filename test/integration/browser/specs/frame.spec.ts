@@ -31,6 +31,7 @@ class Master {
   server = createServer((request, response) => {
     const { pathname, searchParams } = new URL(request.url ?? "", "http://master");
     if (pathname === "/session") return response.end("{}");
+    if (pathname === "/services/commands") return response.end('{"verbs": ["scale"], "releases": []}');
     if (pathname !== "/views/watch") {
       const file = pathname.startsWith("/assets/") ? pathname : "/index.html";
       return response.setHeader("Content-Type", types[extname(file)]).end(readFileSync(dist + file));
