@@ -46,8 +46,7 @@ func TestConfinedTask(t *testing.T) {
 	h.start()
 	l.tell(view.Change{})
 	isConfined("after a restart")
-	h.sh("nft flush ruleset")
-	testenv.Until(t, "the table is back", func() bool { return h.sh("nft list tables") != "" })
+	h.flush()
 	isConfined("after a repair")
 }
 

@@ -127,10 +127,20 @@ func (s *netfilterSocket) commit(messages []message) error {
 	if len(messages) == 0 {
 		return nil
 	}
+	return s.exchange(transaction(messages), messages)
+}
+
+// awaitOthers returns when no earlier transaction of another program still runs. The kernel runs one transaction at a time, and
+// does not answer an empty one.
+func (s *netfilterSocket) awaitOthers() error {
+	return os.NewSyscallError("sendto", unix.Sendto(s.fd, transaction(nil), 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}))
+}
+
+func transaction(messages []message) []byte {
 	subsystem := [4]byte{3: unix.NFNL_SUBSYS_NFTABLES}
 	b := appendFrame(nil, unix.NFNL_MSG_BATCH_BEGIN, 0, 0, subsystem, nil)
 	b = appendMessages(b, messages)
-	return s.exchange(appendFrame(b, unix.NFNL_MSG_BATCH_END, 0, 0, subsystem, nil), messages)
+	return appendFrame(b, unix.NFNL_MSG_BATCH_END, 0, 0, subsystem, nil)
 }
 
 // list sends a request for a dump, and returns the attributes of each answer. The kernel writes the next part during each read.

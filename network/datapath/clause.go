@@ -255,3 +255,8 @@ func verdict(kind expr.VerdictKind, chain string) clause {
 }
 func goTo(chain string) clause { return verdict(expr.VerdictGoto, chain) }
 func jump(chain string) clause { return verdict(expr.VerdictJump, chain) }
+
+// verdictFrom applies the verdict that a map has for the loaded key. The rule ends if there is none.
+func verdictFrom(name wiring.Set) clause {
+	return encode(&expr.Lookup{SourceRegister: first, SetName: string(name), IsDestRegSet: true, DestRegister: unix.NFT_REG_VERDICT})
+}

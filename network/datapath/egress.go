@@ -129,15 +129,11 @@ var calledPort = field{size: 2, load: flowAddress(unix.NFT_CT_PROTO_DST, origina
 
 // restrictions adds the fixed part: it passes each packet that a task sends out of the cluster network to the task's chain.
 func (r *ruleset) restrictions() {
-	for _, name := range []wiring.Set{machineMap, outsideMap} {
-		r.set(name, key{source}, nil, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_MAP), number(unix.NFTA_SET_DATA_TYPE, unix.NFT_DATA_VERDICT))
-	}
+	r.verdictMap(machineMap, key{source})
+	r.verdictMap(outsideMap, key{source})
 	r.set(leaveSet, key{source}, nil)
 	r.set(apiSet, key{destination, port}, nil)
-	dispatch := func(name wiring.Set) clause {
-		lookup := &expr.Lookup{SourceRegister: first, SetName: string(name), IsDestRegSet: true, DestRegister: unix.NFT_REG_VERDICT}
-		return append(source.load(first), encode(lookup)...)
-	}
+	dispatch := func(name wiring.Set) clause { return append(source.load(first), verdictFrom(name)...) }
 	// These come after the other filters, which drop some packets without an answer.
 	begin := func(name string, hook uint32) {
 		r.hook(name, "filter", hook, filter+1)
@@ -145,18 +141,13 @@ func (r *ruleset) restrictions() {
 		r.rule("", flowDirection.is(reply), r.accept)
 		r.rule("", protocol.is(unix.IPPROTO_ICMP), flowState.hasAny(expr.CtStateBitRELATED), r.accept)
 	}
-	// While Load replaces the table, the kernel can run the old rules for a moment with their maps already empty. A sender repeats a
-	// dropped packet, but a refusal would end its connection.
-	r.chain("unlisted")
-	r.rule("the table is being replaced", flowState.hasAny(expr.CtStateBitESTABLISHED), r.drop)
-	r.rule("", goTo("refuse"))
 	leave := func() {
-		r.rule("only internal networks", key{source}.notIn(leaveSet), goTo("unlisted"))
+		r.rule("only internal networks", key{source}.notIn(leaveSet), goTo("refuse"))
 		r.rule("mezzo's own APIs", protocol.is(unix.IPPROTO_TCP), key{destination, port}.in(apiSet), r.accept)
 	}
 	end := func(name wiring.Set) {
 		r.rule("", dispatch(name))
-		r.rule("", goTo("unlisted"))
+		r.rule("", goTo("refuse"))
 	}
 
 	begin("task_to_machine", unix.NF_INET_LOCAL_IN)

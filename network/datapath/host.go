@@ -136,7 +136,9 @@ func (h *Host) MTU() int { return h.cfg.MTU }
 //
 // Errors: errs.Unsupported, errs.Forbidden, errs.Conflict if the tunnel's port is in use.
 func (h *Host) Load(all wiring.Changes) (err error) {
-	h.watch.noticed.Store(false)
+	if err := h.renewWatch(); err != nil {
+		return err
+	}
 	h.cfg.Blocks = all.Blocks
 	h.used, h.peers = all.Used, map[netip.Prefix]wiring.Peer{}
 	maps.Copy(h.peers, all.Peers)

@@ -71,9 +71,7 @@ func buildRules(cfg Config, cgroup, otherCards clause, f forwarding) []message {
 	r.set(wiring.Agents, key{source}, nil)
 	r.set(calledSet, key{destination}, nil, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_TIMEOUT|unix.NFT_SET_EVAL))
 
-	r.chain("refuse")
-	r.rule("", protocol.is(unix.IPPROTO_TCP), encode(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}))
-	r.rule("", encode(&expr.Reject{Type: unix.NFT_REJECT_ICMPX_UNREACH, Code: unix.NFT_REJECT_ICMPX_PORT_UNREACH}))
+	r.refusal()
 
 	r.forgeries(otherCards)
 	r.icmpErrors()
@@ -85,6 +83,25 @@ func buildRules(cfg Config, cgroup, otherCards clause, f forwarding) []message {
 	r.restrictions()
 	r.leaving()
 	return slices.Concat(r.sets, r.chains, r.rules)
+}
+
+// currentMap has one element, which leads to the chain that sends a refusal.
+const currentMap wiring.Set = "current"
+
+// refusal adds the chain "refuse", which tells a sender at once that it can't connect.
+//
+// While Load replaces the table, the kernel can run the old rules for a moment with their maps already empty. A sender repeats a
+// dropped packet, but a refusal would end its connection. So each refusal depends on a map too.
+func (r *ruleset) refusal() {
+	zero := make([]byte, source.size)
+	r.verdictMap(currentMap, key{source})
+	r.chain("send_refusal")
+	r.rule("", protocol.is(unix.IPPROTO_TCP), encode(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}))
+	r.rule("", encode(&expr.Reject{Type: unix.NFT_REJECT_ICMPX_UNREACH, Code: unix.NFT_REJECT_ICMPX_PORT_UNREACH}))
+	r.rules = append(r.rules, oneElement(unix.NFT_MSG_NEWSETELEM, currentMap, zero, goToData("send_refusal")))
+	r.chain("refuse")
+	r.rule("", source.and(zero), verdictFrom(currentMap))
+	r.rule("the table is being replaced", r.drop)
 }
 
 // forgeries makes source addresses in the cluster network trustworthy, and keeps the tunnel out of NAT.
@@ -389,6 +406,11 @@ func (r *ruleset) set(name wiring.Set, k, value key, more ...[]byte) {
 		fields = append(fields, attribute(unix.NFTA_SET_USERDATA, hints))
 	}
 	r.sets = append(r.sets, newMessage(unix.NFT_MSG_NEWSET, unix.NLM_F_CREATE, "set "+string(name), fields...))
+}
+
+// verdictMap adds a map whose values are verdicts.
+func (r *ruleset) verdictMap(name wiring.Set, k key) {
+	r.set(name, k, nil, number(unix.NFTA_SET_FLAGS, unix.NFT_SET_MAP), number(unix.NFTA_SET_DATA_TYPE, unix.NFT_DATA_VERDICT))
 }
 
 // chain begins a chain.

@@ -39,6 +39,21 @@ func watchTables(own uint32, changed chan<- struct{}) (*watch, error) {
 	})
 }
 
+// renewWatch forgets all earlier changes of nftables, also those whose notifications are still unread. One transaction can send
+// many notifications, and a late one would make the agent replace a table that is right.
+func (h *Host) renewWatch() error {
+	if err := h.netfilter.awaitOthers(); err != nil {
+		return err
+	}
+	renewed, err := watchTables(h.netfilter.portID, h.cfg.Changed)
+	if err != nil {
+		return explain(err, "watch nftables", "nfnetlink")
+	}
+	old := h.watch
+	h.watch = renewed
+	return old.close()
+}
+
 // watchForwarding notices when net.ipv4.ip_forward changes, and when a device stops forwarding. The filter keeps the
 // notifications about the devices of new tasks from waking the agent.
 //
