@@ -236,6 +236,8 @@ func (x *describer) releaseTable(versions []services.Version) string {
 		}
 		if v.Failed {
 			number += " (failed)"
+		} else if v.Undone {
+			number += " (undone)"
 		}
 		by := v.User
 		if v.RolledBackBy != "" {

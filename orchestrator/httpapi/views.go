@@ -106,7 +106,7 @@ func (h *handler) serveVersions(_ http.ResponseWriter, r *http.Request) (any, er
 }
 
 // compareVersions sets the Differences of versions, which has the newest first. against is the number of the version
-// to compare all with, or empty to compare each with the one before it.
+// to compare all with, or empty to compare each with its Base.
 //
 // Errors: errs.NotFound.
 func compareVersions(versions []api.Version, against string) error {
@@ -115,12 +115,12 @@ func compareVersions(versions []api.Version, against string) error {
 		return fmt.Errorf("version %.20q is not kept; leave out ?against= to list the versions: %w", against, errs.NotFound)
 	}
 	for i := range versions {
-		base := named
-		if against == "" {
-			base = i + 1
+		v := &versions[i]
+		if against != "" {
+			v.Base = versions[named].Number
 		}
-		if base < len(versions) {
-			versions[i].Differences = admission.Differences(&versions[base].Spec, &versions[i].Spec)
+		if base := slices.IndexFunc(versions, func(other api.Version) bool { return other.Number == v.Base }); base >= 0 {
+			v.Differences = admission.Differences(&versions[base].Spec, &v.Spec)
 		}
 	}
 	return nil

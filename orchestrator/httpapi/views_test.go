@@ -20,7 +20,7 @@ import (
 
 func TestCompareVersions(t *testing.T) {
 	compare := func(against string) (string, error) {
-		versions := []api.Version{{Number: 7}, {Number: 5}, {Number: 4}}
+		versions := []api.Version{{Number: 7, Base: 4}, {Number: 5, Base: 4}, {Number: 4}}
 		for i, image := range []string{"c", "b", "a"} {
 			versions[i].Spec.Task.Image.Name = image
 		}
@@ -28,7 +28,7 @@ func TestCompareVersions(t *testing.T) {
 		return fmt.Sprint(versions[0].Differences, versions[1].Differences, versions[2].Differences), err
 	}
 	for against, want := range map[string]string{
-		"":  "[{image b c}] [{image a b}] []",
+		"":  "[{image a c}] [{image a b}] []",
 		"7": "[] [{image c b}] [{image c a}]",
 	} {
 		if got, err := compare(against); got != want || err != nil {

@@ -66,6 +66,12 @@ type Service struct {
 	State   State  `json:"state"`
 	// Release is the release that introduced Version, or 0 if that is unknown. Show this number to people, and not Version.
 	Release uint64 `json:"release,omitempty"`
+	// ReleasedBy is the account that deployed Release, and Released is when. A restart changes neither.
+	ReleasedBy string    `json:"released_by,omitempty"`
+	Released   time.Time `json:"released,omitzero"`
+	// RolledBack is when a user last returned to Version, and RolledBackBy is that user's account.
+	RolledBack   time.Time `json:"rolled_back,omitzero"`
+	RolledBackBy string    `json:"rolled_back_by,omitempty"`
 	// User is set for a job. It is the account that submitted Version.
 	User string `json:"user,omitempty"`
 	// Message explains the state, such as why a task can't be placed, by reason and number of agents.
@@ -250,11 +256,15 @@ type Version struct {
 	Failed bool `json:"failed,omitempty"`
 	// Failure says why the version itself has failed in its rollout. It is empty after a recovery.
 	Failure string `json:"failure,omitempty"`
+	// Undone is set if a user has rolled back the release, or this service alone, to before this version.
+	Undone bool `json:"undone,omitempty"`
 	// RolledBack is when a user last returned to this version, and RolledBackBy is that user's account.
 	RolledBack   time.Time    `json:"rolled_back,omitzero"`
 	RolledBackBy string       `json:"rolled_back_by,omitempty"`
 	Spec         spec.Service `json:"spec"` // has the names of secrets, never their values
-	// Differences leads to this version from the kept one before it, or from the one that ?against= names.
+	// Base is the number of the version that had last worked when this one was submitted, or of the one that ?against= names.
+	// It is 0 if that version is not kept. Differences leads from Base to this version.
+	Base        uint64       `json:"base,omitempty"`
 	Differences []Difference `json:"differences,omitempty"`
 }
 

@@ -287,7 +287,7 @@ func proposeService(p *proposal.Proposal, wanted nextVersion, replaced bool, fol
 			v.SetPreemptible(wanted.preemptible)
 		}
 		if !same || workload.HasFailed(s) && !v.Good { // A release that retries a failed spec takes the place of the failed release.
-			v.Edit().Introduced = p.Plan.Release
+			v.Introduce(p.Plan.Release, p.Author.Name)
 		}
 		works := !workload.HasFailed(s) && s.FreezeReason == "" && !s.Stopped()
 		if v == s.Current && replicas != s.Replicas && works {
@@ -381,7 +381,7 @@ func create(p *proposal.Proposal, project string, wanted nextVersion) {
 	}
 	v := s.AddVersion(p.Author, wanted.data, next.Task.Image.Resolved, next.Placement.Patterns(), false)
 	v.SetPreemptible(wanted.preemptible)
-	v.Edit().Introduced = p.Plan.Release
+	v.Introduce(p.Plan.Release, p.Author.Name)
 	s.StartOver(next)
 	rollout.Deploy(s, v, p.Plan.Release)
 	s.Edit().Rollout.Submission = p.Submission

@@ -64,7 +64,7 @@ func (h *history) argument() string {
 	return h.name
 }
 
-// DescribeVersions adds the source of its release to each version of a service, and marks those that have failed.
+// DescribeVersions adds the source of its release to each version of a service, and marks those that have failed or were undone.
 func (k *Keeper) DescribeVersions(project, service string, versions []api.Version) {
 	h := k.projects[project]
 	if h == nil {
@@ -73,6 +73,7 @@ func (k *Keeper) DescribeVersions(project, service string, versions []api.Versio
 	for i := range versions {
 		if r := h.find(versions[i].Release); r != nil {
 			versions[i].Source = r.Source
+			versions[i].Undone = !versions[i].Current && h.hasUndone(r, service)
 		}
 	}
 	worked := map[uint64]bool{}
@@ -179,6 +180,12 @@ func (h *history) conditionOf(to *record) string {
 // that the failed one has superseded, and those don't count.
 func (h *history) wasLeft(r *record) bool {
 	return r.Outcome == api.Succeeded && !slices.Contains(h.line(), r)
+}
+
+// hasUndone reports whether a user has undone what a release did to a service, with or without the rest of the project.
+func (h *history) hasUndone(r *record, service string) bool {
+	c := r.change(service)
+	return !r.hasFailed() && (h.wasLeft(r) || c != nil && c.Undone)
 }
 
 // describeReturn says how far a project is on its way back to the current release.

@@ -40,7 +40,7 @@ func (s *Service) resume() {
 	now := s.Store.Now
 	mustSave := func(replaced ...bool) bool { return slices.Contains(replaced, true) && !s.Store.Journal.Full() }
 	rollout := &s.Rollout
-	if mustSave(clock.Resume(now, &s.RemovedAt, &s.StoppedAt, &s.Gap.Since, &rollout.Progress, &rollout.Failed),
+	if mustSave(clock.Resume(now, &s.RemovedAt, &s.StoppedAt, &s.Gap.Since, &s.FirstGap, &rollout.Progress, &rollout.Failed),
 		clock.ResumeDeadline(now, &rollout.NextTurn, rollout.Policy.Delay.D()), s.OneOff != nil && s.OneOff.resume(now)) {
 		s.Edit()
 	}

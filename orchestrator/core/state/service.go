@@ -57,6 +57,9 @@ type ServiceRecord struct {
 	SlowestStart time.Duration `json:"slowest_start,omitempty"`
 	// Gap is set while a service that was ready before has no ready replica.
 	Gap Gap `json:"gap,omitzero"`
+	// FirstGap is when the first of a series of gaps began, between which no task has stayed ready for long. It is zero once the
+	// service has recovered. Package workload maintains it.
+	FirstGap time.Time `json:"first_gap,omitzero"`
 	// StoppedAt is when a user stopped the service. It is zero unless the service is stopped. See package workload.
 	StoppedAt time.Time `json:"stopped_at,omitzero"`
 	// FreezeReason explains why the service neither stops nor launches tasks until a user submits it again. It is

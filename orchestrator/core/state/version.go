@@ -30,6 +30,11 @@ type VersionRecord struct {
 	// Introduced is the number of the release that introduced the spec. A restart inherits it. It is 0 for a one-off job and a
 	// placeholder, and in old records. Read it through Version.Release.
 	Introduced uint64 `json:"release,omitempty"`
+	// Deployer is the user who deployed that release, and Deployed is when. A restart inherits them. Read them through Version.Origin.
+	Deployer string    `json:"deployer,omitempty"`
+	Deployed time.Time `json:"deployed,omitzero"`
+	// Follows is the number of the version that had last worked when this one was created. Read it through Version.Base.
+	Follows uint64 `json:"follows,omitempty"`
 	// RolledBack is when a user last rolled the service back to this version, and RolledBackBy is that user.
 	RolledBack   time.Time `json:"rolled_back,omitzero"`
 	RolledBackBy string    `json:"rolled_back_by,omitempty"`
@@ -280,6 +285,7 @@ func (s *Service) AddVersion(by Author, data []byte, digest string, patterns spe
 	if s.Has(data) {
 		r.Granted, r.IsPreemptible, r.Chosen = s.Current.Granted, s.Current.IsPreemptible, s.Current.Chosen
 		r.Introduced = s.Current.Release()
+		r.Deployer, r.Deployed = s.Current.Origin()
 	}
 	v := s.addVersion(r, patterns)
 	v.Family, v.Answered = v.Template, s.answered(v.Spec)
@@ -308,7 +314,7 @@ func (s *Service) AddPlaceholder(hash string, number uint64, found *spec.Service
 // addVersion appends a version with a Template of its own. It panics if the spec can't be decoded, because callers
 // have validated it.
 func (s *Service) addVersion(r VersionRecord, patterns spec.Patterns) *Version {
-	r.Revision, r.Created = s.Parent.Revision, s.Store.Now
+	r.Revision, r.Created, r.Follows = s.Parent.Revision, s.Store.Now, s.lastWorking()
 	v := &Version{VersionRecord: r, Patterns: patterns}
 	if err := v.prepare(s); err != nil {
 		panic("orchestrator/core: a checked spec is invalid: " + err.Error())

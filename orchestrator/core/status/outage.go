@@ -20,7 +20,8 @@ func (rep *Reporter) showOutage(s *state.Service) *api.Outage {
 		return nil
 	}
 	cause, next := rep.explainOutage(s)
-	return &api.Outage{Since: s.Gap.Since, Cause: cause, Next: cmp.Or(next, "run `mezzo describe "+s.Title()+"`")}
+	since := cmp.Or(s.FirstGap, s.Gap.Since)
+	return &api.Outage{Since: since, Cause: cause, Next: cmp.Or(next, "run `mezzo describe "+s.Title()+"`")}
 }
 
 // explainOutage returns why a service has no ready replica, and what to do. next may be empty.

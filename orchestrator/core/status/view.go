@@ -58,6 +58,8 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 		Rollout: &api.Rollout{Version: r.Version, Outcome: r.Outcome(), Message: r.Message, Started: r.Started, Ended: r.Ended},
 	}
 	out.Digest, out.Release, out.Rollout.Release = v.Digest, v.Release(), r.Release
+	out.ReleasedBy, out.Released = v.Origin()
+	out.RolledBack, out.RolledBackBy = v.RolledBack, v.RolledBackBy
 	if v.Spec.Job != nil {
 		out.User = v.User
 	}
@@ -201,8 +203,12 @@ func (rep *Reporter) Versions(project, service string) (all []api.Version) {
 			if v.IsPreemptible != nil && !*v.IsPreemptible { // A client may submit the spec again, as `mezzo run SERVICE` does.
 				shown.Task.Size.Revocable = false
 			}
+			var base uint64
+			if b := v.Base(); b != nil {
+				base = b.Number
+			}
 			all = append(all, api.Version{
-				Number: v.Number, Release: v.Release(), Created: v.Created, User: v.User, Current: v == s.Current, Spec: shown,
+				Base: base, Number: v.Number, Release: v.Release(), Created: v.Created, User: v.User, Current: v == s.Current, Spec: shown,
 				Failed: v.Failure != "", Failure: v.Failure, RolledBack: v.RolledBack, RolledBackBy: v.RolledBackBy,
 			})
 		}

@@ -6,6 +6,7 @@ import (
 
 	v1 "mezzo/api/mesos/v1"
 	api "mezzo/api/mezzo/services"
+	"mezzo/orchestrator/core/onexit"
 	"mezzo/orchestrator/core/state"
 	"mezzo/orchestrator/core/status"
 )
@@ -16,6 +17,9 @@ import (
 //	a stop-first update, a move, a start after stop  an outage only if the plan fails; see planHasFailed
 //
 // An outage ends when a replica is known to be ready, or when the service should no longer run. A new rollout does not end it.
+//
+// A task without a health check is ready as soon as it starts, so each start in a crash loop ends a gap. If the task crashes before
+// it has recovered, the outage that users see still counts from the first gap: see Service.FirstGap.
 
 // outageTime is how long a service may lack a ready replica without being down. A quick restart is no outage.
 const outageTime = 5 * time.Second
@@ -25,6 +29,33 @@ func noteGap(s *state.Service) {
 	if gap := nextGap(s); gap != s.Gap {
 		s.Edit().Gap = gap
 	}
+	if first := nextFirstGap(s); !first.Equal(s.FirstGap) {
+		s.Edit().FirstGap = first
+	}
+}
+
+// nextFirstGap returns the FirstGap of a service whose Gap is up to date.
+func nextFirstGap(s *state.Service) time.Time {
+	isOpen := !s.Gap.Since.IsZero()
+	switch {
+	case s.FirstGap.IsZero() && (s.Gap.Down || !s.Gap.Planned):
+		return s.Gap.Since
+	case s.FirstGap.IsZero(), isOpen:
+		return s.FirstGap
+	case s.Removed, !serves(s), !shouldRun(s), hasTask(s, hasRecovered):
+		return time.Time{}
+	}
+	return s.FirstGap
+}
+
+// hasRecovered reports whether a task has been ready for so long that its end would begin a new outage. Without a health check,
+// nothing shows that it has served, so it must also outlast the tasks that crashed before it.
+func hasRecovered(t *state.Task) bool {
+	wait := outageTime
+	if !t.Version.Checked() {
+		wait = max(wait, min(t.Slot.Probation, onexit.GoodRun))
+	}
+	return t.ConfirmedReady() && t.Service().DueOrRequeue(t.Ready.Add(wait))
 }
 
 func nextGap(s *state.Service) state.Gap {
