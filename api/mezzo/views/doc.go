@@ -99,7 +99,7 @@ type Ref struct {
 	Team      string `json:"team,omitempty"`      // of a service or job
 	Project   string `json:"project,omitempty"`   // of a service or job; empty for a one-off job, whose ID is that of `mezzo queue`
 
-	MayReadFiles bool `json:"may_read_files,omitempty"` // as in Task; only for the task of a Problem or an Event
+	MayReadFiles bool `json:"may_read_files,omitempty"` // as in Task; only for the target of a Problem, or the task of an Event
 }
 
 // Label is a key with a value. Keys may repeat.

@@ -26,7 +26,7 @@ var problemKinds = []api.ProblemKind{
 }
 
 const (
-	// Tasks of one name are in a crash loop if loopFailures of them have failed within loopWindow.
+	// Tasks of one name are in a crash loop if loopFailures of them have failed within loopWindow, as the same replica.
 	loopFailures = 3
 	loopWindow   = 10 * time.Minute
 	// awayWindow is how long an unreachable agent needs attention. The master remembers it for weeks.
@@ -78,6 +78,7 @@ func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Atte
 		}
 		vis.Work += parseWork * len(list)
 	}
+	c.offerLogs(vis, out.Problems)
 	return out
 }
 
@@ -207,7 +208,7 @@ func (all findings) addServices(vis *Visibility, list []Service, groups map[grou
 			continue
 		}
 		loop := groupKey{api.CrashLoop, teams.Principal(x.Team), x.Team, strings.ToLower(x.Name)}
-		if (x.State == "degraded" || x.State == "failing") && groups[loop].count >= loopFailures {
+		if (x.State == "degraded" || x.State == "failing") && groups[loop].repeats >= loopFailures {
 			continue
 		}
 		kind := api.ServiceProblem
@@ -370,6 +371,8 @@ type group struct {
 	count  int
 	top    *task // the one with the largest weight
 	weight float64
+	// replicas counts the replicas to which the tasks belong, and repeats is the most tasks that one of them has in the group.
+	replicas, repeats int
 }
 
 type groupKey struct {
@@ -380,7 +383,7 @@ type groupKey struct {
 // addTasks adds the problems of tasks that are not solved, and returns their groups. How a one-off job ends, and that it uses all of
 // its CPU limit, concerns only its submitter, who finds it in the queue. A blocked launch is no failure, but part of a wait.
 func (all findings) addTasks(c *Catalog, vis *Visibility, services serviceIndex) map[groupKey]group {
-	groups := map[groupKey]group{}
+	groups, ofReplica := map[groupKey]group{}, replicaCounts{}
 	for _, t := range c.troubled {
 		if t.oneOff && t.isEnded || t.wasBlocked() || !vis.seesAccount(t.account) {
 			continue
@@ -398,6 +401,7 @@ func (all findings) addTasks(c *Catalog, vis *Visibility, services serviceIndex)
 			if g.count++; g.top == nil || weight > g.weight {
 				g.top, g.weight = t, weight
 			}
+			ofReplica.add(key, t, &g)
 			groups[key] = g
 			vis.Work++
 		}
@@ -413,7 +417,7 @@ func (all findings) addTasks(c *Catalog, vis *Visibility, services serviceIndex)
 	for key, g := range groups {
 		loop := key
 		loop.kind = api.CrashLoop
-		loops := groups[loop].count >= loopFailures
+		loops := groups[loop].repeats >= loopFailures
 		if key.kind == api.CrashLoop && !loops || key.kind == api.FailedTask && loops {
 			continue
 		}
@@ -447,6 +451,9 @@ func (g group) describe(vis *Visibility, kind api.ProblemKind) api.Problem {
 		p.Title = t.Name + " has failed"
 		if t.State != api.TaskFailed {
 			p.Title = fmt.Sprintf("%s has ended as %s", t.Name, t.State)
+		}
+		if g.replicas > 1 && g.repeats == 1 {
+			p.Title = "Replicas of " + t.Name + " have each ended once"
 		}
 	}
 	return p
