@@ -140,6 +140,9 @@ var AgentPaths = map[string]Path{
 	"/task/exec":      {Area: Write}, // authorized like a session; see AgentCall
 	"/task/terminal":  {Area: Write}, // authorized like a session with input; see AgentCall
 
+	"/task/container/files": {Area: Write}, // authorized like /task/terminal
+	"/task/container/file":  {Area: Write}, // likewise
+
 	"/volumes/archive":   {Area: Write},  // the handler checks VolumeArchive
 	"/volumes/inventory": {Area: Public}, // the handler asks for a master's certificate
 	"/volumes/steps":     {Area: Public}, // likewise

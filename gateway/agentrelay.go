@@ -43,6 +43,7 @@ var relayedPaths = map[string][]access.Action{
 	web.ResultsPath: readsSandboxes,
 	"/state":        readsAgent, "/files/browse": readsAgent, "/files/read": readsAgent, "/files/download": readsAgent,
 	"/api/v1": controlsAgent, web.TerminalPath: controlsAgent, web.ExecPath: controlsAgent,
+	web.ContainerFilesPath: controlsAgent, web.ContainerFilePath: controlsAgent,
 	web.StreamPath: readsSandboxes, // its key shows that the caller has chosen the task's command
 
 	backup.VolumePath: copiesVolumes,
@@ -110,7 +111,7 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 // mayRelayAnonymously reports whether the caller of r may use a path of an agent that can't identify it. If not, it writes
 // the error response. Such an agent may allow everything and rely on a firewall, which the relay would bypass.
 func (h *agentRelay) mayRelayAnonymously(w http.ResponseWriter, r *http.Request, path string, actions []access.Action) bool {
-	mayChange := slices.Contains([]string{"/api/v1", web.TerminalPath, web.ExecPath, backup.VolumePath}, path) || isDebug(path)
+	mayChange := slices.Contains(actions, access.LaunchNestedSessionsUnderParent) || isDebug(path)
 	if mayChange && !h.guard.LoggedIn(w, r, access.Write) {
 		return false
 	}

@@ -195,6 +195,9 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/help":               s.help,
 		"/logging/toggle":     s.Guard.LogLevel(s.LogLevel),
 		"/metrics":            read(s.prometheus),
+
+		web.ContainerFilesPath: s.handler(s.containerFiles),
+		web.ContainerFilePath:  s.handler(s.containerFile),
 	}
 	if s.Blobs != nil {
 		table[repository.BlobsAt] = s.Blobs.ServeHTTP

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"os"
 	"path"
 	"strings"
 
@@ -18,7 +19,9 @@ import (
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mezzo/audit"
 	"mezzo/api/mezzo/web"
+	"mezzo/api/readable"
 	"mezzo/api/wire/history"
+	"mezzo/api/wire/outputtimes"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/tasktool"
 	"mezzo/internal/tenantfs/files"
@@ -163,15 +166,42 @@ func (s *Server) taskFiles(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	root, err := os.OpenRoot(p.Root)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
 	list := web.Files{Files: []web.File{}, More: more}
 	for _, i := range infos {
+		if isLogRecord(i.Path) {
+			continue
+		}
 		mode := files.ModeText(i.Mode)
 		kind := cmp.Or(map[byte]string{'-': "file", 'd': "directory", 'l': "link"}[mode[0]], "other")
-		list.Files = append(list.Files, web.File{
-			Name: i.Path[strings.LastIndexByte(i.Path, '/')+1:], Type: kind, Size: i.Size, Modified: i.Modified.Unix(), Mode: mode, User: i.UID,
-		})
+		file := web.File{Name: path.Base(i.Path), Type: kind, Size: i.Size, Modified: i.Modified.Unix(), Mode: mode, User: i.UID}
+		if link := path.Join(p.Rel, file.Name); kind == "link" {
+			target, _ := root.Readlink(link) // empty if the link was removed meanwhile
+			file.Target = readable.Cut(target, maxShownTarget)
+			if end, err := root.Stat(link); err == nil {
+				file.LeadsTo, file.Size = tasktool.TypeOf(end.Mode()), end.Size()
+			}
+		}
+		list.Files = append(list.Files, file)
 	}
 	return httpserve.JSON(w, r, list)
+}
+
+// maxShownTarget bounds web.File.Target in a sandbox, in bytes.
+const maxShownTarget = 500
+
+// isLogRecord reports whether a path in a sandbox, such as "/.stdout.times.1", is one of the logger's own records.
+func isLogRecord(name string) bool {
+	for _, stream := range []string{"stdout", "stderr"} {
+		if strings.HasPrefix(name+".", "/"+outputtimes.FileName(stream)+".") || name == "/"+outputtimes.CutName(stream) {
+			return true
+		}
+	}
+	return false
 }
 
 // taskFile serves web.FilePath.

@@ -1,9 +1,11 @@
-// Package tasktool is the program that `mezzo cp` and `mezzo port-forward` run in a task's container, and the other end of its
-// streams. The program is mezzo's own static binary, so the image needs no shell and no tar. A client starts it at Path, like
+// Package tasktool is the program that `mezzo cp`, `mezzo port-forward` and the web UI run in a task's container, and the other end
+// of its streams. The program is mezzo's own static binary, so the image needs no shell and no tar. A client starts it at Path, like
 // any other session (LAUNCH_NESTED_CONTAINER_SESSION). It thus has exactly the powers of `mezzo exec`.
 //
 //	PATH pack FILE          writes FILE as an archive to stdout, and exits when stdin ends
 //	PATH unpack FILE NAME   reads such an archive from stdin; see Unpack
+//	PATH list FILE          describes FILE, or its entries, and exits when stdin ends; see Heading
+//	PATH read FILE          likewise, but writes the content of FILE
 //	PATH forward            speaks HTTP/2 on stdin and stdout; each POST /PORT is a TCP connection
 //	PATH enter DIR ARG…     runs a command in DIR; see InDirectory
 //
@@ -31,6 +33,8 @@ const (
 const (
 	PackVerb    = "pack"
 	UnpackVerb  = "unpack"
+	ListVerb    = "list"
+	ReadVerb    = "read"
 	ForwardVerb = "forward"
 	EnterVerb   = "enter"
 )
@@ -55,6 +59,10 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		if err == nil {
 			// The agent waits only briefly for the output of a process that has ended, and the client may be slow.
 			_, _ = io.Copy(io.Discard, stdin)
+		}
+	case len(args) == 2 && (args[0] == ListVerb || args[0] == ReadVerb):
+		if err = browse(stdout, args[0], args[1]); err == nil {
+			_, _ = io.Copy(io.Discard, stdin) // as for PackVerb
 		}
 	case len(args) == 3 && args[0] == UnpackVerb:
 		err = Unpack(bufio.NewReaderSize(stdin, bufferBytes), args[1], args[2], true /* allLinks */, o)

@@ -10,6 +10,8 @@
 //	GET    /relay/AGENT/task/log      → one LogEvent per line, or per WebSocket message
 //	GET    /relay/AGENT/task/files    → Files
 //	GET    /relay/AGENT/task/file     → the file, as an attachment
+//	GET    /relay/AGENT/task/container/files → Files, of a running task's container instead of its sandbox
+//	GET    /relay/AGENT/task/container/file  → likewise
 //	GET    /relay/AGENT/task/archive  → a file or a directory, as a tar archive
 //	GET    /relay/AGENT/task/results  → the same for a job that has succeeded, but only if its files are complete
 //	GET    /relay/AGENT/task/terminal → a WebSocket with bytes, Window and TerminalEvent
@@ -38,6 +40,9 @@ const (
 	TerminalPath = "/task/terminal"
 	StreamPath   = "/task/stream"
 	ExecPath     = "/task/exec"
+
+	ContainerFilesPath = "/task/container/files"
+	ContainerFilePath  = "/task/container/file"
 )
 
 const (
@@ -133,10 +138,14 @@ type LogTime struct {
 	UnixMillis int64 `json:"unix_millis,omitempty"` // not set if the time is unknown
 }
 
-// Files lists a directory of a sandbox, sorted by name.
+// Files lists a directory of a sandbox or a container, sorted by name.
 type Files struct {
 	Files []File `json:"files"`
 	More  bool   `json:"more"` // the directory has more files than are listed
+	// Path is set for a container. It is the absolute path to which the requested one leads, without any symlink.
+	Path string `json:"path,omitempty"`
+	// File is set for a container if Path is no directory. Files is then empty.
+	File *File `json:"file,omitempty"`
 }
 
 // File is an entry of a directory.
@@ -147,6 +156,10 @@ type File struct {
 	Modified int64  `json:"modified"` // in Unix seconds
 	Mode     string `json:"mode"`     // as ls writes it
 	User     string `json:"user"`
+	// Target is the text of a link. LeadsTo is the Type of the file at its end, and Size is then that file's. LeadsTo is empty if the
+	// link is broken, or leaves the sandbox.
+	Target  string `json:"target,omitempty"`
+	LeadsTo string `json:"leads_to,omitempty"`
 }
 
 // Window is the size of a terminal, in characters.

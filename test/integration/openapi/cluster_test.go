@@ -294,6 +294,8 @@ func (c *checker) useAgent(task views.Task) {
 		c.expect(http.StatusSwitchingProtocols, get+"/exec", "", web.StreamKeyHeader, key, "Connection", "Upgrade",
 			"Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", base64.StdEncoding.EncodeToString(make([]byte, 16)))
 		c.expect(http.StatusNotFound, get+"/file"+of+"&path=none", "")
+		c.expect(http.StatusOK, get+"/container/files"+of+"&path=/", "")
+		c.expect(http.StatusOK, get+"/container/file"+of+"&path=/proc/version", "")
 		c.expect(http.StatusBadRequest, "POST "+way+"/debug/tunnel", "{}")
 	}
 	c.expect(http.StatusNotFound, "GET /relay/none/task/files"+of, "")

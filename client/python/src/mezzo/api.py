@@ -1625,7 +1625,11 @@ class ServicesService(TypedDict):
     reason: NotRequired[ReasonsCode]
     recommended: NotRequired[ServicesSize]
     release: NotRequired[int]
+    released: NotRequired[str]
+    released_by: NotRequired[str]
     restarts: NotRequired[int]
+    rolled_back: NotRequired[str]
+    rolled_back_by: NotRequired[str]
     rollout: NotRequired[ServicesRollout]
     running: int
     sites: NotRequired[list[SitesSite]]
@@ -1911,6 +1915,7 @@ class ServicesVerdict(TypedDict):
 class ServicesVersion(TypedDict):
     """Version is one description of a service."""
 
+    base: NotRequired[int]
     created: str
     current: NotRequired[bool]
     differences: NotRequired[list[ServicesDifference]]
@@ -1923,6 +1928,7 @@ class ServicesVersion(TypedDict):
     rolled_back_by: NotRequired[str]
     source: NotRequired[ServicesSource]
     spec: SpecService
+    undone: NotRequired[bool]
     user: str
 
 
@@ -3376,19 +3382,23 @@ class VolumesStore(TypedDict):
 class WebFile(TypedDict):
     """File is an entry of a directory."""
 
+    leads_to: NotRequired[str]
     mode: str
     modified: int
     name: str
     size: int
+    target: NotRequired[str]
     type: Literal["file", "directory", "link", "other"]
     user: str
 
 
 class WebFiles(TypedDict):
-    """Files lists a directory of a sandbox, sorted by name."""
+    """Files lists a directory of a sandbox or a container, sorted by name."""
 
+    file: NotRequired[WebFile]
     files: NotRequired[list[WebFile] | None]
     more: bool
+    path: NotRequired[str]
 
 
 class WebLogEvent(TypedDict):

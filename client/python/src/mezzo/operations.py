@@ -153,6 +153,16 @@ class Operations:
         request = Request("GET", "/relay/{agent}/task/archive", parts={"agent": agent}, query={"framework": framework, "task": task, "path": path})
         return self.transport.read(request)
 
+    def get_container_file(self, agent: str, framework: str, task: str, path: str) -> bytes:
+        """Download a file from the container of a running task."""
+        request = Request("GET", "/relay/{agent}/task/container/file", parts={"agent": agent}, query={"framework": framework, "task": task, "path": path})
+        return self.transport.read(request)
+
+    def list_container_files(self, agent: str, framework: str, task: str, *, path: str | None = None) -> api.WebFiles:
+        """List a directory, or describe a file, in the container of a running task."""
+        request = Request("GET", "/relay/{agent}/task/container/files", parts={"agent": agent}, query={"framework": framework, "task": task, "path": path})
+        return cast('api.WebFiles', self.transport.json(request))
+
     def get_file(self, agent: str, framework: str, task: str, path: str) -> bytes:
         """Download a file of a task."""
         request = Request("GET", "/relay/{agent}/task/file", parts={"agent": agent}, query={"framework": framework, "task": task, "path": path})
