@@ -75,7 +75,10 @@ func describeCommand(c *v1.CommandInfo) audit.Action {
 	if program == tasktool.Path && len(args) > 1 {
 		operand := func(i int) string { return append(slices.Clone(args), "", "")[i] }
 		switch args[1] {
-		case tasktool.PackVerb:
+		case tasktool.ListVerb:
+			a.Verb = "list-files"
+			return a.With("path", operand(2))
+		case tasktool.PackVerb, tasktool.ReadVerb:
 			a.Verb = "cp"
 			return a.With("direction", "out").With("path", operand(2))
 		case tasktool.UnpackVerb:

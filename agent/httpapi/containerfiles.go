@@ -75,7 +75,7 @@ func (s *Server) askContainer(w http.ResponseWriter, r *http.Request, verb strin
 	}
 	id := &v1.ContainerID{Value: new("files-" + rand.Text()), Parent: t.container}
 	call := toolCall(id, t.isJob && !isSet(r.URL.Query(), web.PartialParameter), verb, name)
-	if !s.authorizeCall(w, r, call) || !s.authorizeCall(w, r, inputCall(id)) {
+	if !s.authorizeCalls(w, r, call, inputCall(id)) {
 		return nil
 	}
 	sess, output, err := s.containers.startSession(r.Context(), call)

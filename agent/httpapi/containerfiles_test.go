@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -119,11 +120,12 @@ func TestContainerFilesAccess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var trail strings.Builder
 	s.Guard = must(guard.New(guard.Config{
 		Login: guard.Logins{Read: true, Write: true}, Credentials: credentials, Level: access.Framework,
 		Rules: `{"attach_containers_input": [{"principals": {"values": ["mute"]}, "users": {"type": "NONE"}}],
 			"launch_nested_container_sessions_under_parent_with_user": [{"principals": {"values": ["reader"]}, "users": {"type": "NONE"}}]}`,
-	}, guard.Deps{Log: slog.New(slog.DiscardHandler), Audit: slog.New(slog.DiscardHandler)}))
+	}, guard.Deps{Log: slog.New(slog.DiscardHandler), Audit: slog.New(slog.NewTextHandler(&trail, nil))}))
 	for _, endpoint := range []string{web.ContainerFilesPath, web.ContainerFilePath} {
 		for login, want := range map[string]int{"nobody": 401, "reader": 403, "mute": 403, "admin": 200} {
 			r := httptest.NewRequest(http.MethodGet, "/", nil)
@@ -131,6 +133,11 @@ func TestContainerFilesAccess(t *testing.T) {
 			if w := do(s, r.Method, inContainer(endpoint, "run", credentials), r.Header, nil); w.Code != want {
 				t.Errorf("%s as %s: got %d %s, want %d", endpoint, login, w.Code, w.Body, want)
 			}
+		}
+	}
+	for _, verb := range []string{"list-files", "cp"} {
+		if !regexp.MustCompile(`admin.*\b` + verb + `\b.*` + regexp.QuoteMeta(credentials)).MatchString(trail.String()) {
+			t.Errorf("the audit trail lacks %s:\n%s", verb, trail.String())
 		}
 	}
 }

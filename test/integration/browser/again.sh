@@ -3,7 +3,12 @@
 # this checkout's ui/dist, so `make ui` is enough after a change.
 set -eu
 cd "$(dirname "$0")"
-pid=$(pgrep --newest --full '^/proc/self/exe .*TestBrowser.*-stay=true') || {
+pid=
+for candidate in $(pgrep --full '^/proc/self/exe .*TestBrowser.*-stay=true'); do
+	# Another checkout may keep a cluster too.
+	[ "$(readlink "/proc/$candidate/cwd")" != "$(pwd -P)" ] || pid=$candidate
+done
+[ -n "$pid" ] || {
 	echo "again.sh: no cluster; start one with: go test ./test/integration/browser -v -stay -timeout 0" >&2
 	exit 1
 }

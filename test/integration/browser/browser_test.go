@@ -22,7 +22,18 @@ var (
 	masters = flag.Int("masters", 3, "the number of masters; with 1, the failover is not tested")
 )
 
-func TestBrowser(t *testing.T) {
+// longTag marks the specs that wait for one of the cluster's longer timeouts.
+const longTag = "@long"
+
+func TestBrowser(t *testing.T) { browse(t, "--grep="+*grep, "--grep-invert="+longTag) }
+
+func TestLongBrowser(t *testing.T) {
+	testenv.Long(t)
+	browse(t, "--grep="+longTag)
+}
+
+// browse starts a cluster, and runs the specs that Playwright's flags select.
+func browse(t *testing.T, flags ...string) {
 	native.Binary(t)
 	testenv.NeedProgram(t, "chromium-headless-shell", "npm")
 	installPlaywright(t)
@@ -33,7 +44,7 @@ func TestBrowser(t *testing.T) {
 		check(t, err)
 		check(t, os.WriteFile(config, text, 0o600))
 		done := make(chan error, 1)
-		go func() { done <- runSpecs(t, config) }()
+		go func() { done <- runSpecs(t, config, flags) }()
 		for {
 			select {
 			case fault := <-c.faults: // only the test's goroutine may inject them
@@ -47,7 +58,7 @@ func TestBrowser(t *testing.T) {
 }
 
 // runSpecs runs Playwright on the cluster that a file describes. With -stay, it waits for a signal instead.
-func runSpecs(t *testing.T, config string) error {
+func runSpecs(t *testing.T, config string, flags []string) error {
 	if *stay {
 		ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
@@ -56,7 +67,7 @@ func runSpecs(t *testing.T, config string) error {
 		return nil
 	}
 	results := filepath.Join(filepath.Dir(config), "results") // screenshots of failures
-	cmd := exec.CommandContext(t.Context(), "node_modules/.bin/playwright", "test", "--grep="+*grep, "--output="+results)
+	cmd := exec.CommandContext(t.Context(), "node_modules/.bin/playwright", append([]string{"test", "--output=" + results}, flags...)...)
 	cmd.Env = append(os.Environ(), "MEZZO_CLUSTER="+config)
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	return cmd.Run()

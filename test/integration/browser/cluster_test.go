@@ -114,13 +114,14 @@ func (c *cluster) proxy() http.Handler {
 func (c *cluster) control() http.Handler {
 	var killed *netns.Host
 	mux := http.NewServeMux()
-	for path, fault := range map[string]func(){
+	faults := map[string]func(){
 		"/leader": func() {},
 		"/kill-leader": func() {
 			killed = c.Leader()
 			killed.Kill()
 		},
 		"/heal": func() {
+			c.Heal()
 			if killed != nil {
 				killed.Start()
 				c.Until("the master is back", func() bool { return c.SpawnMezzo("admin", "replog", "status").Wait() == 0 })
@@ -128,7 +129,11 @@ func (c *cluster) control() http.Handler {
 			killed = nil
 			c.Until("all agents are active", func() bool { return c.Active(c.Agents...) })
 		},
-	} {
+	}
+	for _, a := range c.Agents {
+		faults["/isolate-"+a.Name] = func() { c.Isolate(a) }
+	}
+	for path, fault := range faults {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			leader := make(chan string, 1)
 			select {

@@ -555,7 +555,11 @@ export interface Service {
   reason?: ReasonsCode;
   recommended?: Size;
   release?: number;
+  released?: string;
+  released_by?: string;
   restarts?: number;
+  rolled_back?: string;
+  rolled_back_by?: string;
   rollout?: Rollout;
   running: number;
   sites?: Site[];
@@ -691,6 +695,7 @@ export type Verb = "scale" | "restart" | "retry" | "rebalance" | "rollback" | "s
 
 /** services.Version */
 export interface Version {
+  base?: number;
   created: string;
   current?: boolean;
   differences?: Difference[];
@@ -703,6 +708,7 @@ export interface Version {
   rolled_back_by?: string;
   source?: Source;
   spec: Spec;
+  undone?: boolean;
   user: string;
 }
 

@@ -24,7 +24,7 @@ export function Loaded<T>({ live: { data, error }, what, page, children }: Props
       </Empty>
     ) : (
       <Empty title={`Can't show the ${what}`}>
-        {capital(error.message).replace(/\.?$/, ".")} {error.transient && "The web UI keeps trying."}
+        {error.message.replace(/\.?$/, ".")} {error.transient && "The web UI keeps trying."}
       </Empty>
     );
   return page ? <Page title={capital(what)}>{failure}</Page> : failure;

@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { Command } from "./Command";
+import { prose } from "./Prose";
 import type { Tone } from "./Status";
 
 /** Empty takes the place of content that does not exist. Its children and its command say what to do. */
@@ -7,7 +8,7 @@ export function Empty({ title, command, children }: { title: string; command?: s
   return (
     <div class="empty card">
       <strong>{title}</strong>
-      {children && <p class="muted">{children}</p>}
+      {children && <p class="muted">{prose(children)}</p>}
       {command && <Command text={command} />}
     </div>
   );
@@ -26,8 +27,8 @@ export function Loading({ what = "" }: { what?: string }) {
 export function Notice({ tone = "warn", title, children }: { tone?: Tone; title?: ComponentChildren; children?: ComponentChildren }) {
   return (
     <div class={`notice tone-${tone}`} role={tone === "bad" ? "alert" : "status"}>
-      {title && <strong>{title}</strong>}
-      {children && <div>{children}</div>}
+      {title && <strong>{prose(title)}</strong>}
+      {children && <div>{prose(children)}</div>}
     </div>
   );
 }

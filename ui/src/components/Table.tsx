@@ -1,6 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useRef } from "preact/hooks";
 import { go } from "../lib/router";
+import { prose } from "./Prose";
 
 export interface Column<T> {
   title: string;
@@ -74,6 +75,8 @@ export function Table<T>({ label, columns, rows, rowKey, rowHref, sort = "", onS
                       <a href={link} data-row>
                         {column.cell(row)}
                       </a>
+                    ) : column.kind === "text" ? (
+                      prose(column.cell(row))
                     ) : (
                       column.cell(row)
                     )}

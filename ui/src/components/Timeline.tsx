@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { clock, dateTime, type Moment } from "../lib/format";
+import { prose } from "./Prose";
 import type { Tone } from "./Status";
 import { Age } from "./Time";
 
@@ -22,9 +23,9 @@ export function Timeline({ items }: { items: TimelineItem[] }) {
           </span>
           <div>
             <span class={`status tone-${item.tone ?? "idle"}`}>
-              <span>{item.title}</span>
+              <span>{prose(item.title)}</span>
             </span>
-            {item.text && <p class="muted">{item.text}</p>}
+            {item.text && <p class="muted">{prose(item.text)}</p>}
           </div>
           <span class="muted wide">
             <Age at={item.at} ago />

@@ -7,7 +7,7 @@ export { Events } from "./Events";
 export { LiveTable, LocalTable } from "./LiveTable";
 export { Loaded } from "./Loaded";
 export { Facts, Grid, Page, Section, Tabs } from "./Page";
-export { Labels, Prose } from "./Prose";
+export { Labels, Prose, RowNote } from "./Prose";
 export { Empty, Loading, Notice } from "./States";
 export { Status, type Tone, toneOf } from "./Status";
 export { type Column, Table } from "./Table";

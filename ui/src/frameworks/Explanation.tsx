@@ -2,7 +2,7 @@ import "./frameworks.css";
 import { useLive } from "../api/live";
 import type { Explanation as Answer, Holder, Reason } from "../api/types";
 import { type Column, Command, Loaded, Prose, Table } from "../components";
-import { capital, count, plural, shell } from "../lib/format";
+import { count, plural, shell } from "../lib/format";
 import { linkTo, to } from "../lib/router";
 
 const holderColumns: Column<Holder>[] = [
@@ -23,7 +23,7 @@ export function Explanation({ framework, brief }: { framework: string; brief?: b
             {waiting && !brief && (
               <p>
                 <strong>
-                  <Prose text={capital(waiting)} />
+                  <Prose text={waiting} />
                 </strong>
               </p>
             )}
@@ -65,7 +65,7 @@ function Why({ reason }: { reason: Reason }) {
       <span class="muted">{plural(reason.agents, "agent")}</span>
       <div>
         <p>
-          <strong>{capital(reason.why)}</strong>
+          <strong>{reason.why}</strong>
           {reason.detail && ": "}
           <Prose text={reason.detail} />
           {reason.example && (
@@ -78,7 +78,7 @@ function Why({ reason }: { reason: Reason }) {
         </p>
         {reason.advice && (
           <p class="muted">
-            <Prose text={capital(reason.advice)} />
+            <Prose text={reason.advice} />
           </p>
         )}
       </div>

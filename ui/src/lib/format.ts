@@ -49,7 +49,7 @@ export function amounts(a: { cpus: number; mem_bytes: number; disk_bytes?: numbe
   return parts.filter(Boolean).join(", ");
 }
 
-/** capital returns text with a capital first letter. */
+/** capital returns text with a capital first letter. Use it only for the web UI's own words: a message of the API may begin with a name. */
 export const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** duration returns "45s", "12m", "3h 5m", "2d 4h" or "3y" for a number of seconds. */

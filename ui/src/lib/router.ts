@@ -58,14 +58,14 @@ export const to = {
   array: (team: string, id: string) => href(["queue", team, id]),
 };
 
-/** linkTo returns the link to the page of any object. tab selects a part of a task's page. */
+/** linkTo returns the link to the page of any object. tab selects a part of the page of a task, service or job. */
 export function linkTo(ref: Ref, tab?: string): string {
   switch (ref.kind) {
     case "task":
       return to.task(ref.framework ?? "", ref.id, tab);
     case "service":
     case "job":
-      return to[ref.kind](ref.team ?? "", ref.project ?? "", ref.id);
+      return to[ref.kind](ref.team ?? "", ref.project ?? "", ref.id, tab);
     default:
       return to[ref.kind](ref.id);
   }

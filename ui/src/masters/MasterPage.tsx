@@ -1,6 +1,6 @@
 import type { Master } from "../api/types";
 import { Command, Empty, Facts, Notice, Page, Prose, Section, Status } from "../components";
-import { bytes, capital, count, dateTime, plural, shell } from "../lib/format";
+import { bytes, count, dateTime, plural, shell } from "../lib/format";
 import { href, to } from "../lib/router";
 
 const meanings: Record<string, string> = {
@@ -54,7 +54,7 @@ export function MasterPage({ address, all }: { address: string; all: Master[] })
     <Page title={m.address} crumbs={crumbs} status={<MasterStatus master={m} />} summary={meanings[m.state]}>
       {m.problem && (
         <Notice tone="bad" title="It has a problem">
-          <Prose text={capital(m.problem)} />
+          <Prose text={m.problem} />
           <p>{tolerance(all)}</p>
         </Notice>
       )}

@@ -2,13 +2,13 @@ import { forTeam } from "../actions/commands";
 import { useLive } from "../api/live";
 import type { Attention as Answer, Problem, ProblemKind } from "../api/types";
 import { Age, Empty, Loaded, Prose, Section } from "../components";
-import { capital, count, unix } from "../lib/format";
+import { count, unix } from "../lib/format";
 import { linkTo, useParam } from "../lib/router";
 
 /** How many problems the list has until the user asks for all. */
 const few = 6;
-/** The kinds whose cause is usually in the task's log. */
-const logged: ProblemKind[] = ["crash_loop", "failed", "memory_kill", "unhealthy"];
+/** The kinds whose cause is usually in the log of the task or service. */
+const logged: ProblemKind[] = ["crash_loop", "down", "failed", "memory_kill", "service", "unhealthy"];
 
 /** Attention lists the problems of the cluster. idle means that nothing has run on it yet. */
 export function Attention({ idle }: { idle?: boolean }) {
@@ -66,11 +66,11 @@ function Row({ problem }: { problem: Problem }) {
           <a href={linkTo(target)} data-row>
             {problem.title}
           </a>
-          {problem.count > 1 && problem.kind !== "crash_loop" && <span class="muted"> ×{count(problem.count)}</span>}
+          {problem.count > 1 && problem.kind !== "crash_loop" && <span class="muted"> ({count(problem.count)} tasks)</span>}
         </span>
       </span>
-      <span class={`muted why${problem.next ? " whole" : ""}`}>
-        {problem.detail && <Prose text={forTeam(capital(problem.detail), target.team)} />}
+      <span class="muted why">
+        {problem.detail && <Prose text={forTeam(problem.detail, target.team)} />}
         {problem.next && <Prose text={`. Next: ${forTeam(problem.next, target.team)}.`} />}
       </span>
       <span class="more">

@@ -1,7 +1,7 @@
+import { useAnswer } from "../api/answer";
 import { get } from "../api/http";
 import type { ServiceEvent } from "../api/services";
-import { Section, Timeline, type Tone } from "../components";
-import { useResult } from "../lib/result";
+import { Prose, Section, Timeline, type Tone } from "../components";
 import { to } from "../lib/router";
 import type { Subject } from "./subject";
 
@@ -9,14 +9,21 @@ import type { Subject } from "./subject";
 export function Events({ subject: { scope, project, service } }: { subject: Subject }) {
   const tasks = service.tasks?.map((task) => [task.id, task.state, task.ready]);
   const key = JSON.stringify([scope, project.revision, project.blocked, service.state, service.rollout, service.next_run, tasks]);
-  const events = useResult(key, () => get<{ events: ServiceEvent[] }>("services/events", { ...scope, last: 12 })).data?.events;
+  const events = useAnswer(key, () => get<{ events: ServiceEvent[] }>("services/events", { ...scope, last: 12 })).data?.events;
   if (!events?.length) return null;
   const textOf = ({ message, user }: ServiceEvent) => (user ? `${message} by ${user}` : message);
   const items = events.map((event) => ({
     key: event.id,
     at: event.time,
     tone: toneOf(event),
-    title: event.task && project.framework_id ? <a href={to.task(project.framework_id, event.task)}>{event.message}</a> : textOf(event),
+    title:
+      event.task && project.framework_id ? (
+        <a href={to.task(project.framework_id, event.task)}>
+          <Prose text={event.message ?? ""} />
+        </a>
+      ) : (
+        textOf(event)
+      ),
   }));
   return (
     <Section title="Events">

@@ -1,8 +1,8 @@
 import { useEffect, useState } from "preact/hooks";
+import { useAnswer } from "../api/answer";
 import { get } from "../api/http";
 import type { Failure } from "../api/services";
-import { Age, Section } from "../components";
-import { useResult } from "../lib/result";
+import { Age, Prose, Section } from "../components";
 import { to } from "../lib/router";
 import { Lines } from "../logs/Lines";
 import "../logs/logs.css";
@@ -15,7 +15,7 @@ const retry = 3000;
 export function Failures({ subject: { scope, service }, slot }: { subject: Subject; slot: string }) {
   const [tries, setTries] = useState(0);
   const key = JSON.stringify([scope, service.restarts, service.state, tries]);
-  const all = useResult(key, () => get<{ failures: Failure[] }>("services/failures", { ...scope })).data?.failures;
+  const all = useAnswer(key, () => get<{ failures: Failure[] }>("services/failures", { ...scope })).data?.failures;
   useEffect(() => {
     if (all?.[0]?.no_output !== "missing") return;
     const timer = setTimeout(() => setTries((n) => n + 1), retry);
@@ -29,7 +29,7 @@ export function Failures({ subject: { scope, service }, slot }: { subject: Subje
         {failures.map((failure, i) => (
           <details key={failure.id} open={i === 0}>
             <summary>
-              {service.name}.{failure.slot}, <Age at={failure.time} ago />: {failure.message}
+              {service.name}.{failure.slot}, <Age at={failure.time} ago />: <Prose text={failure.message ?? ""} />
             </summary>
             <Output failure={failure} />
           </details>

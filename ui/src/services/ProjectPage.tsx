@@ -1,10 +1,10 @@
+import { useAnswer } from "../api/answer";
 import { get } from "../api/http";
 import { useLive } from "../api/live";
-import type { Project, Status as Projects, Service, ServiceEvent, Version } from "../api/services";
+import type { Project, Status as Projects, Service, ServiceEvent } from "../api/services";
 import type { List, Volume } from "../api/types";
 import { Age, type Column, Empty, Grid, Loaded, Notice, Page, Section, Status, Table, Timeline } from "../components";
 import { none, plural } from "../lib/format";
-import { useResult } from "../lib/result";
 import { href, to } from "../lib/router";
 import { briefColumns } from "../volumes/Volumes";
 import { Addresses } from "./Addresses";
@@ -43,7 +43,6 @@ function Parts({ scope, project }: { scope: Scope; project: Project }) {
   const services = (project.services ?? []).toSorted((a, b) => urgency(a) - urgency(b) || Number(isJob(a)) - Number(isJob(b)));
   const jobs = services.filter(isJob).length;
   const counts = [services.length > jobs && plural(services.length - jobs, "service"), jobs && plural(jobs, "job")];
-  const versions = useCurrentVersions(project);
   const columns: Column<Service>[] = [
     { title: "Name", cell: (service) => <ServiceName service={service} note={service.message ?? service.image} /> },
     { title: "State", cell: (service) => <ServiceStatus service={service} /> },
@@ -54,7 +53,7 @@ function Parts({ scope, project }: { scope: Scope; project: Project }) {
       cell: (service) => (isJob(service) ? <span class="muted">job</span> : readyText(service)),
     },
     { title: "Address", cell: (service) => <Addresses service={service} /> },
-    { title: "Release", wide: true, cell: (service) => <Author service={service} version={versions?.get(service.name)} /> },
+    { title: "Release", wide: true, cell: (service) => <Author service={service} /> },
     ...useUsageColumns(scope, (service: Service) => keyOf(project.team, project.name, service.name)),
   ];
   return (
@@ -104,35 +103,15 @@ function ProjectStatus({ project, services }: { project: Project; services: Serv
 
 const isTroubled = (service: Service) => ["bad", "warn"].includes(toneOfService(service));
 
-/** The services whose authors the page asks for, one after another. */
-const maxAuthors = 50;
-
-/** useCurrentVersions returns the current version of each service by its name. */
-function useCurrentVersions({ team, name: project, revision, services }: Project) {
-  const asked = (services ?? []).slice(0, maxAuthors);
-  return useResult(JSON.stringify([revision, asked.map((service) => service.version)]), async () => {
-    const current = new Map<string, Version | undefined>();
-    for (const { name: service } of asked) {
-      // A service may be removed meanwhile. Its row then has no author.
-      const answer = await get<{ versions: Version[] }>("services/versions", { team, project, service }).catch(() => undefined);
-      current.set(
-        service,
-        answer?.versions.find((version) => version.current),
-      );
-    }
-    return current;
-  }).data;
-}
-
-function Author({ service, version }: { service: Service; version?: Version }) {
-  const known = version?.number === service.version ? version : undefined;
+/** Author says who deployed the release that a service runs, and when it was deployed or rolled back to. */
+function Author({ service }: { service: Service }) {
   return (
     <>
       {service.release ?? none}
-      {known && ` by ${known.user}`}
+      {service.released_by && ` by ${service.released_by}`}
       <span class="row-note">
-        {known?.rolled_back && `${known.rolled_back_by} rolled back `}
-        {known ? <Age at={known.rolled_back ?? known.created} ago /> : none}
+        {service.rolled_back && `${service.rolled_back_by} rolled back `}
+        <Age at={service.rolled_back ?? service.released} ago />
       </span>
     </>
   );
@@ -153,7 +132,7 @@ function Volumes({ scope }: { scope: Scope }) {
 
 function Changes({ scope, project }: { scope: Scope; project: Project }) {
   const load = () => get<{ events: ServiceEvent[] }>("services/events", { ...scope, kind: "change", last: 5 });
-  const events = useResult(String(project.revision), load).data?.events;
+  const events = useAnswer(String(project.revision), load).data?.events;
   if (!events?.length) return null;
   const items = events.map((e) => ({ key: e.id, at: e.time, title: `${e.service ? `${e.service}: ` : ""}${e.message} by ${e.user}` }));
   return (

@@ -15,8 +15,14 @@ export function FailedRelease({ project }: { project: Project }) {
   if (!release || !failure) return null;
   return (
     <Notice tone={release.current ? "bad" : "warn"} title={`Release ${release.number} has failed because of ${failure.service}`}>
-      <p>{failure.cause}</p>
-      {failure.stays && <p>It is not rolled back automatically: {failure.stays}.</p>}
+      <p>
+        <Prose text={failure.cause} />
+      </p>
+      {failure.stays && (
+        <p>
+          <Prose text={forTeam(`It is not rolled back automatically: ${failure.stays}.`, project.team)} />
+        </p>
+      )}
       <p>Now: {failure.running}.</p>
       <p>
         <Prose text={`Next: ${forTeam(failure.next ?? "", project.team)}.`} />

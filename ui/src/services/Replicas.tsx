@@ -1,5 +1,5 @@
 import type { Replica } from "../api/services";
-import { Age, type Column, LocalTable, Section, Status, Table, UsageBar } from "../components";
+import { Age, type Column, LocalTable, RowNote, Section, Status, Table, UsageBar } from "../components";
 import { bytes, cpus } from "../lib/format";
 import { to } from "../lib/router";
 import { hasEnded } from "../tasks/state";
@@ -29,11 +29,7 @@ export function Replicas({ subject: { scope, project, service, readable } }: { s
       cell: (task) => (
         <>
           {name(task)}
-          {!task.ready && task.message && (
-            <span class="row-note" title={task.message}>
-              {task.message}
-            </span>
-          )}
+          <RowNote text={!task.ready && task.message} />
         </>
       ),
     },

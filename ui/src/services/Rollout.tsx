@@ -1,6 +1,6 @@
 import type { Replica, Service } from "../api/services";
-import { Age, Status, toneOf } from "../components";
-import { capital, count, words } from "../lib/format";
+import { Age, Prose, Status, toneOf } from "../components";
+import { count, words } from "../lib/format";
 import { to } from "../lib/router";
 import { hasEnded } from "../tasks/state";
 import { policyText, type Subject } from "./subject";
@@ -49,7 +49,7 @@ export function Rollout({ subject: { project, service, spec } }: { subject: Subj
         ))}
       </ul>
       <p class="muted">
-        {!service.failing && toneOf(state) === "busy" && service.message && `${capital(service.message)}. `}
+        {!service.failing && toneOf(state) === "busy" && service.message && <Prose text={`Now: ${service.message}. `} />}
         {updating && `The update replaces tasks ${policyText(policy)}. If they fail, it ${onFailure[policy?.on_failure ?? "rollback"]}.`}
       </p>
     </section>

@@ -1,6 +1,7 @@
 import { useLive } from "../api/live";
 import type { Replica, Run } from "../api/services";
-import { Empty, Notice } from "../components";
+import type { List, Task } from "../api/types";
+import { Empty, Loading, Notice } from "../components";
 import { count, unix } from "../lib/format";
 import { useParam } from "../lib/router";
 import { LogView } from "../logs/LogView";
@@ -20,14 +21,17 @@ export function ServiceLogs({ subject }: { subject: Subject }) {
 
 function ReplicaLogs({ subject }: { subject: Subject }) {
   const [slot, setSlot] = useParam("replica");
-  const tasks = subject.service.tasks ?? [];
+  const former = useFormerTasks(subject);
+  const tasks = former ?? subject.service.tasks ?? [];
   // A task that ended is of interest while its replica is not ready again.
   const ready = new Set(tasks.filter((task) => task.ready).map((task) => task.slot));
   const current = tasks.filter((task) => !hasEnded(task.state) || !ready.has(task.slot));
   const slots = [...new Set(tasks.map((task) => String(task.slot)))];
   const options = slots.map((value): Option => [value, `${subject.service.name}.${value}`]);
+  if (former === null) return <Loading what="logs" />;
   return (
     <>
+      {!!former?.length && <Notice tone="idle">No replica runs. This is the output of the last task of each.</Notice>}
       <Merged
         key={slot}
         subject={subject}
@@ -37,6 +41,22 @@ function ReplicaLogs({ subject }: { subject: Subject }) {
       <Failures subject={subject} slot={slot} />
     </>
   );
+}
+
+/**
+ * useFormerTasks returns the last task of each replica that a service has had, if the service itself lists none, as after it was scaled
+ * to 0. The result is null while that is loading, and undefined if the service has tasks.
+ */
+function useFormerTasks({ scope, project, service }: Subject): Replica[] | null | undefined {
+  const wanted = !service.tasks?.length;
+  const query = { ...scope, framework: project.framework_id, state: "ended", sort: "-ended", archive: true, limit: 100 };
+  const { data, error } = useLive<List<Task>>(wanted ? "views/tasks" : undefined, query);
+  if (!wanted || (error && !data)) return undefined;
+  if (!data) return null;
+  const newest = new Map(data.items.toReversed().map((task) => [task.slot ?? 0, task]));
+  return [...newest]
+    .sort(([a], [b]) => a - b)
+    .map(([slot, { id, agent, host, state, started }]) => ({ id, slot, agent_id: agent, host, state, started, ready: false, version: 0 }));
 }
 
 function RunLogs({ subject }: { subject: Subject }) {
@@ -70,7 +90,7 @@ interface Picker {
 function Merged({ subject: { project, service }, tasks, picker }: { subject: Subject; tasks: Replica[]; picker: Picker }) {
   const placed = tasks.filter((task) => task.agent_id);
   if (!placed.length && !picker.value)
-    return <Empty title="No task has started">{service.message ?? "The output appears here once one does."}</Empty>;
+    return <Empty title="There is no output">{service.message ?? "No task runs, and none is remembered that has ended."}</Empty>;
   const failedFirst = (a: Replica, b: Replica) => Number(hasFailed(b.state)) - Number(hasFailed(a.state));
   const lost = placed.filter((task) => task.state === "TASK_UNKNOWN" || task.state === "TASK_UNREACHABLE");
   const silent = new Set(lost.map((task) => task.agent_id));

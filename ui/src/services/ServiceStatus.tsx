@@ -1,8 +1,8 @@
 import type { ComponentChildren } from "preact";
 import { forTeam } from "../actions/commands";
 import type { Service } from "../api/services";
-import { Age, Notice, Prose, Status, type Tone, toneOf } from "../components";
-import { capital, count } from "../lib/format";
+import { Age, Notice, Prose, RowNote, Status, type Tone, toneOf } from "../components";
+import { count } from "../lib/format";
 
 /** troubleOf names what is wrong with a service whose state does not say it. */
 function troubleOf({ state, not_listening, ready, desired, last_outcome }: Service): string | undefined {
@@ -22,8 +22,7 @@ export function OutageNotice({ team, name, service: { outage }, children }: Outa
   if (!outage) return null;
   return (
     <Notice tone="bad" title={`${name} is down`}>
-      <Prose text={forTeam(`${capital(outage.cause)}. Next: ${outage.next}.`, team)} /> It went down <Age at={outage.since} ago />.
-      {children}
+      <Prose text={forTeam(`Cause: ${outage.cause}. Next: ${outage.next}.`, team)} /> It went down <Age at={outage.since} ago />.{children}
     </Notice>
   );
 }
@@ -39,11 +38,7 @@ export function ServiceName({ service, note }: { service: Service; note?: string
   return (
     <>
       {service.name}
-      {note && (
-        <span class="row-note" title={note}>
-          {note}
-        </span>
-      )}
+      <RowNote text={note} />
     </>
   );
 }

@@ -1,6 +1,5 @@
 import type { Site } from "../api/services";
 import { Notice, Prose, Section, Status, Table } from "../components";
-import { capital } from "../lib/format";
 
 /** A list of services shows the problems of this many sites. The page of each service shows its own. */
 const maxNotices = 5;
@@ -29,7 +28,7 @@ export function SiteNotices({ sites = [] }: { sites?: Site[] }) {
         <Notice key={site.name} tone={isBroken(site) ? "bad" : "warn"} title={`https://${site.name}`}>
           {site.problems?.map((problem) => (
             <p key={problem}>
-              <Prose text={capital(problem)} />
+              <Prose text={problem} />
             </p>
           ))}
         </Notice>

@@ -1,8 +1,8 @@
 import { forTeam } from "../actions/commands";
 import { Facts, Grid, Notice, Prose, Section, toneOf } from "../components";
-import { capital, unix } from "../lib/format";
+import { unix } from "../lib/format";
 import { to } from "../lib/router";
-import { hasFailed } from "../tasks/state";
+import { hasEnded, hasFailed } from "../tasks/state";
 import { Addresses } from "./Addresses";
 import { Events } from "./Events";
 import { Replicas } from "./Replicas";
@@ -43,11 +43,13 @@ const titles: Record<string, string> = { waiting: "Why it waits", degraded: "Som
 
 function Why({ subject: { project, service, readable } }: { subject: Subject }) {
   const { rollout, message, state, outage } = service;
-  const failures = (service.tasks ?? []).filter((task) => hasFailed(task.state) && task.agent_id);
+  // A service whose program keeps ending is in trouble whatever the exit code is.
+  const troubled = !!service.failing || !!outage;
+  const failures = (service.tasks ?? []).filter((task) => (troubled ? hasEnded : hasFailed)(task.state) && task.agent_id);
   const latest = failures.sort((a, b) => (unix(b.ended) ?? 0) - (unix(a.ended) ?? 0))[0];
   const log = readable && latest && project.framework_id && (
     <p>
-      <a href={to.task(project.framework_id, latest.id, "logs")}>See what the failed task printed</a>
+      <a href={to.task(project.framework_id, latest.id, "logs")}>See what the {hasFailed(latest.state) ? "failed" : "last"} task printed</a>
     </p>
   );
   // Plain progress is part of the rollout's card.
@@ -59,7 +61,7 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
       <OutageNotice team={project.team} name={service.name} service={service}>
         {message && message !== outage?.cause && (
           <p>
-            <Prose text={forTeam(capital(message), project.team)} />
+            <Prose text={forTeam(message, project.team)} />
           </p>
         )}
         {!undone && log}
@@ -71,20 +73,20 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
       )}
       {message && !progress && !outage && (
         <Notice tone={tone === "ok" ? "idle" : tone} title={service.failing && state !== "failed" ? "Its tasks fail" : titles[state]}>
-          <Prose text={forTeam(capital(message), project.team)} />
+          <Prose text={forTeam(message, project.team)} />
           {!undone && log}
         </Notice>
       )}
       {service.crash_loop && (
         <Notice tone="bad" title="It keeps crashing">
-          <Prose text={forTeam(capital(service.crash_loop.next), project.team)} />
+          <Prose text={forTeam(`Next: ${service.crash_loop.next}.`, project.team)} />
         </Notice>
       )}
       {undone && rollout?.message && (
         <Notice
           title={`The rollout${rollout.release ? ` of release ${rollout.release}` : ""} failed, and this service ${state === "rolling_back" ? "is being" : "was"} rolled back`}
         >
-          <Prose text={forTeam(capital(rollout.message), project.team)} />
+          <Prose text={forTeam(rollout.message, project.team)} />
           {log}
         </Notice>
       )}

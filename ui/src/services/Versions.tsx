@@ -8,7 +8,7 @@ import { Differences } from "./Differences";
 import { commitText } from "./Releases";
 import type { Subject } from "./subject";
 
-/** Versions lists the kept versions, each with its differences from the one before it, or from one that the user chooses. */
+/** Versions lists the kept versions, each with its differences from the one that ran before it, or from one that the user chooses. */
 export function Versions({ subject }: { subject: Subject }) {
   const [chosen, setChosen] = useParam("against");
   const against = subject.versions.some((version) => String(version.number) === chosen) ? chosen : "";
@@ -19,7 +19,7 @@ export function Versions({ subject }: { subject: Subject }) {
       <label class="check">
         Compare each with
         <select value={against} onChange={(event) => setChosen(event.currentTarget.value)}>
-          <option value="">the one before it</option>
+          <option value="">the one that ran before it</option>
           {subject.versions.map((version) => (
             <option key={version.number} value={version.number}>
               {titleOf(subject, version)}
@@ -29,8 +29,8 @@ export function Versions({ subject }: { subject: Subject }) {
       </label>
       <Loaded live={live} what="releases">
         {({ versions }) =>
-          versions.map((version, i) => (
-            <VersionCard key={version.number} subject={subject} version={version} base={Number(against) || versions[i + 1]?.number} />
+          versions.map((version) => (
+            <VersionCard key={version.number} subject={subject} version={version} base={versions.find((v) => v.number === version.base)} />
           ))
         }
       </Loaded>
@@ -53,7 +53,14 @@ function titleOf(subject: Subject, version: Version) {
   return `Release ${version.release}${isRestart(subject, version) ? ", restarted" : ""}`;
 }
 
-function VersionCard({ subject, version, base }: { subject: Subject; version: Version; base?: number }) {
+/** comparison names the version with which a card compares its own. */
+function comparison(subject: Subject, version: Version, base?: Version) {
+  if (!base) return "No release that ran before it is kept.";
+  const name = titleOf(subject, base).toLowerCase();
+  return version.differences ? `Compared with ${name}:` : `There are no differences from ${name}.`;
+}
+
+function VersionCard({ subject, version, base }: { subject: Subject; version: Version; base?: Version }) {
   const { rollout } = subject.service;
   const failed = rollout?.version === version.number && (rollout.outcome === "rolled_back" || rollout.outcome === "failed");
   const mayReturn = version.release && !version.current && !failed && !version.failed && !isRestart(subject, version);
@@ -63,6 +70,7 @@ function VersionCard({ subject, version, base }: { subject: Subject; version: Ve
         <h2>{titleOf(subject, version)}</h2>
         {version.current && <Status state="active" label="current" />}
         {failed ? <Status state={rollout.outcome} /> : version.failed && <Status state="failed" />}
+        {version.undone && <Status state="undone" />}
         <span class="muted">
           <Age at={version.created} ago /> by {version.user}
           {version.source?.commit && `, commit ${commitText(version.source)}`}
@@ -74,10 +82,8 @@ function VersionCard({ subject, version, base }: { subject: Subject; version: Ve
         </span>
         <span class="end">{mayReturn && <RollbackAction subject={subject} release={version.release} />}</span>
       </div>
+      {base !== version && <p class="muted">{comparison(subject, version, base)}</p>}
       {version.differences && <Differences differences={version.differences} />}
-      {!version.differences && base !== version.number && (
-        <p class="muted">{base ? "There are no differences." : "The oldest release that is kept."}</p>
-      )}
       <details>
         <summary class="muted">The whole description</summary>
         <pre>{visible(JSON.stringify(version.spec, null, 2))}</pre>

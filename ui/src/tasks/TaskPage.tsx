@@ -1,3 +1,4 @@
+import { useRef } from "preact/hooks";
 import { KillAction } from "../actions/KillAction";
 import { useLive } from "../api/live";
 import type { TaskRef } from "../api/relay";
@@ -29,11 +30,14 @@ function Parts({ task, tab, link }: { task: TaskDetail; tab: string; link: (tab:
   const ref: TaskRef = { agent: task.agent ?? "", framework: task.framework, task: task.id, starting: isStarting(task.state) };
   const readable = !!task.agent && task.may.includes("read_files");
   const executable = task.may.includes("exec") && task.state === "running";
+  // An open terminal stays when its task ends, because its last lines often say why.
+  const hasTerminal = useRef("");
+  hasTerminal.current = tab === "terminal" && (executable || hasTerminal.current === task.id) ? task.id : "";
   const tabs = [
     { id: "", label: "Overview", offered: true },
     { id: "logs", label: "Logs", offered: readable },
-    { id: "files", label: "Files", offered: readable },
-    { id: "terminal", label: "Terminal", offered: executable },
+    { id: "files", label: "Files", offered: readable || executable },
+    { id: "terminal", label: "Terminal", offered: executable || !!hasTerminal.current },
   ];
   const current = tabs.find((t) => t.id === tab) ?? tabs[0];
   const crumbs: [string, string][] = [["Tasks", href(["tasks"])]];
@@ -69,14 +73,20 @@ function Parts({ task, tab, link }: { task: TaskDetail; tab: string; link: (tab:
           <LogView sources={[source]} name={task.id} />
         </>
       ) : tab === "files" ? (
-        <Files task={ref} link={(path) => link("files", { path })} />
+        <Files task={ref} closed={executable ? undefined : whyClosed(task)} sandbox={readable} link={(params) => link("files", params)} />
       ) : tab === "terminal" ? (
-        <Terminal task={ref} />
+        <Terminal task={ref} running={executable} />
       ) : (
         <Summary task={task} output={readable ? { source, link: link("logs") } : undefined} />
       )}
     </Page>
   );
+}
+
+/** whyClosed says why a user who can't run programs in a task does not see the files of its container. */
+function whyClosed({ state }: TaskDetail): string {
+  if (hasEnded(state)) return "The container's other files have ended with the task; its volumes keep their data.";
+  return `The container's other files ${state === "running" ? "need the permission to run programs in it" : "appear while the task runs"}.`;
 }
 
 /** Unavailable answers a link to a tab that is not offered. */

@@ -1,10 +1,11 @@
 import type { Task } from "../api/types";
-import { Age, type Column, Empty, LiveTable, usageColumns } from "../components";
+import { Age, type Column, Empty, LiveTable, RowNote, usageColumns } from "../components";
 import type { Params } from "../lib/address";
 import { bytes, duration, none, percent, plural } from "../lib/format";
 import { to, useParam } from "../lib/router";
 import { hasEnded, lifetime, muchThrottling, titleOf } from "./state";
 import { TaskStatus } from "./TaskStatus";
+import "./tasks.css";
 
 const states: [string, string][] = [
   ["active", "Active"],
@@ -23,19 +24,21 @@ export function taskLink(task: Task, tab?: string): string {
   return to.task(task.framework, task.id, tab, { agent: hasEnded(task.state) && task.agent });
 }
 
+/** isWell is true if a task's last message, such as "Resized", reports no trouble. */
+function isWell({ state, reason, healthy, health_unknown, health_starting }: Task): boolean {
+  const doubts = [reason === "container_update_failed", healthy === false, health_unknown, health_starting];
+  return state === "finished" || (state === "running" && !doubts.some(Boolean));
+}
+
 function Name({ task }: { task: Task }) {
   const throttled = task.state === "running" && (task.used?.throttled ?? 0) >= muchThrottling;
-  const why = throttled ? `throttled in ${percent(task.used?.throttled)} of periods` : task.state !== "finished" && task.message;
-  const note = task.stall?.message || why || (task.id !== titleOf(task) && task.id); // tasks often share a name
+  const why = throttled ? `throttled in ${percent(task.used?.throttled)} of periods` : !isWell(task) && task.message;
   return (
     <>
-      <span title={task.id}>{titleOf(task)}</span>
+      <span class="task-name">{titleOf(task)}</span>
       {task.elements && <span class="muted"> ({plural(task.elements, "element")})</span>}
-      {note && (
-        <span class="row-note" title={note}>
-          {note}
-        </span>
-      )}
+      {task.id !== titleOf(task) && <span class="row-note whole">{task.id}</span> /* tasks often share a name */}
+      <RowNote text={task.stall?.message || why} />
     </>
   );
 }

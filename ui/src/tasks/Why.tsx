@@ -1,6 +1,6 @@
 import type { Task } from "../api/types";
 import { Notice, Prose, type Tone } from "../components";
-import { bytes, capital, cpus, percent, plural } from "../lib/format";
+import { bytes, cpus, percent, plural } from "../lib/format";
 import { linkTo } from "../lib/router";
 import { hasEnded, hasFailed, isStarting, muchThrottling, outcome } from "./state";
 
@@ -53,7 +53,7 @@ export function Why({ task }: { task: Task }) {
   const tone: Tone = hasFailed(task.state) || task.memory_killed ? "bad" : calm ? "idle" : "warn";
   return (
     <Notice tone={tone} title={outcome(task)}>
-      {task.message && task.message !== `Command exited with status ${task.exit_code}` && <Prose text={capital(task.message)} />}
+      {task.message && task.message !== `Command exited with status ${task.exit_code}` && <Prose text={task.message} />}
       {task.memory_killed && !!task.mem_limit_bytes && (used?.peak_mem_bytes ?? 0) > 0.9 * task.mem_limit_bytes && (
         <p>
           It reached its limit of {bytes(task.mem_limit_bytes)}. {raise("mem_limit", "--mem")}

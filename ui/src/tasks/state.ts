@@ -14,7 +14,7 @@ export const isStarting = (state: string) => ["staging", "starting"].includes(wo
 /** outcome says in a few words why a task ended, or why it does not run. */
 export function outcome(task: Task): string {
   if (task.memory_killed) return "Killed for lack of memory";
-  if (task.state === "waiting") return "Waits for resources";
+  if (task.state === "waiting") return "Waiting to start";
   if (task.state === "unreachable") return "Its agent is unreachable; the task may still run";
   if (task.health_unknown) return "Its health is unknown";
   if (task.healthy === false) return "Its health check fails";

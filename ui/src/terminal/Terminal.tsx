@@ -3,13 +3,15 @@ import { commandLine } from "../actions/commands";
 import type { TaskRef } from "../api/relay";
 import { Command, Notice, Status } from "../components";
 import type { SessionState } from "./session";
+import { splitWords } from "./words";
 import "./terminal.css";
 
 /** Terminal runs a shell in a task for as long as it is shown. The command is never part of the address, so a link can't choose it. */
-export function Terminal({ task }: { task: TaskRef }) {
+export function Terminal({ task, running }: { task: TaskRef; running: boolean }) {
   const screen = useRef<HTMLDivElement>(null);
   const button = useRef<HTMLButtonElement>(null);
   const [typed, setTyped] = useState("");
+  const [problem, setProblem] = useState<string>();
   /** A new array starts a new process. */
   const [command, setCommand] = useState<string[]>([]);
   const [state, setState] = useState<SessionState>({ phase: "connecting" });
@@ -33,7 +35,9 @@ export function Terminal({ task }: { task: TaskRef }) {
 
   const start = (event: Event) => {
     event.preventDefault();
-    setCommand(typed.split(/\s+/).filter(Boolean));
+    const line = splitWords(typed);
+    setProblem(line.problem);
+    if (!line.problem) setCommand(line.words);
   };
   return (
     <div class="stack">
@@ -42,10 +46,11 @@ export function Terminal({ task }: { task: TaskRef }) {
           aria-label="Program"
           placeholder="bash or sh"
           value={typed}
+          disabled={!running}
           spellcheck={false}
           onInput={(e) => setTyped(e.currentTarget.value)}
         />
-        <button ref={button} type="submit">
+        <button ref={button} type="submit" disabled={!running}>
           New session
         </button>
         <span class="end" role="status">
@@ -54,6 +59,8 @@ export function Terminal({ task }: { task: TaskRef }) {
           {state.phase === "exited" && <Status state="ended" label={`Exited with code ${state.code}`} />}
         </span>
       </form>
+      {problem && <Notice title="The program was not started">{problem}</Notice>}
+      {!running && <Notice tone="idle">The task does not run, so no new session can start.</Notice>}
       {state.phase === "failed" && (
         <Notice tone="bad" title="The terminal is closed">
           {state.problem}

@@ -50,12 +50,12 @@ export function ProtectionNotices({ volume }: { volume: Volume }) {
       )}
       {volume.advice && (tone === "bad" || tone === "warn" || volume.protection === "saved") && (
         <Notice tone={tone === "bad" ? tone : "warn"} title={capital(label)}>
-          <Prose text={forTeam(capital(volume.advice), volume.team)} />
+          <Prose text={forTeam(volume.advice, volume.team)} />
         </Notice>
       )}
       {volume.error && !volume.advice?.includes(volume.error) && (
         <Notice title="The last error">
-          <Prose text={forTeam(capital(volume.error), volume.team)} />
+          <Prose text={forTeam(volume.error, volume.team)} />
         </Notice>
       )}
     </>

@@ -1,7 +1,7 @@
 import { useLive } from "../api/live";
 import type { List, Volume } from "../api/types";
 import { Age, type Column, Empty, Facts, LiveTable, Loaded, Notice, Page, Prose, Section, Status } from "../components";
-import { bytes, capital, none } from "../lib/format";
+import { bytes, none } from "../lib/format";
 import { href, linkTo, type SectionProps, to } from "../lib/router";
 import { useTeam } from "../lib/team";
 import { Claims, CopyNotice, copyNote, dataText, OldCopies, secondCopy } from "./Copies";
@@ -76,7 +76,7 @@ function VolumePage({ id }: { id: string }) {
                 )}
               </Notice>
             )}
-            {v.activity && <Notice tone="busy">{capital(v.activity)}</Notice>}
+            {v.activity && <Notice tone="busy">{v.activity}</Notice>}
             {v.pinned && <Notice>It is pinned, so it stays on its agent in a drain.</Notice>}
             <CopyNotice volume={v} />
             <ProtectionNotices volume={v} />

@@ -30,6 +30,7 @@ test("a task's log follows, and its terminal and files work, behind a proxy", as
   expect(readFileSync(await (await download).path(), "utf8")).toBe("first\nsecond\n");
 
   await tab(page, "Files");
+  await link(page, "Show the sandbox").click();
   await expect(row(page, "note")).toBeVisible();
   await accessible(page);
   await link(page, "note").click();
@@ -74,6 +75,7 @@ test("hostile names, logs and files stay text", async ({ page }) => {
   await tab(page, "Logs");
   await expect(page.getByRole("log")).toContainText("<script>alert(2)</script>");
   await tab(page, "Files");
+  await link(page, "Show the sandbox").click();
   await link(page, `${markup}.html`).click();
   await expect(page.getByRole("main")).toContainText("<script>alert(2)</script>");
   await expect(page.locator('[onerror], a[href^="javascript"]')).toHaveCount(0);
