@@ -81,6 +81,10 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 		out.addFact("Down since", output.OptionalTime(o.Since)+": "+o.Cause)
 		out.addFact("Next step", o.Next)
 	}
+	if o := s.Overdue; o != nil {
+		out.addFact("Overdue since", output.OptionalTime(o.Since)+": "+o.Cause)
+		out.addFact("Next step", o.Next)
+	}
 	out.addFact("Blocked", sel.Project.Blocked)
 	if !s.IsJob() {
 		out.addFact("Replicas", fmt.Sprintf("%d of %d ready, %d up to date", s.Ready, s.Desired, s.UpToDate))

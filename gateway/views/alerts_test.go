@@ -32,6 +32,8 @@ func TestAlerts(t *testing.T) {
 			{Name: "old", State: services.Stopped},
 			{Name: "backup", Mode: "job", State: services.Scheduled, LastOutcome: services.GaveUp, Message: output, FailedRun: run},
 			{Name: "mail", Mode: "job", State: services.Scheduled, LastOutcome: services.Succeeded, FailedRun: run},
+			{Name: "etl", Mode: "job", NextRun: time.Now(), Message: output, Overdue: &services.OverdueJob{Cause: "it hangs", Next: "kill"}},
+			{Name: "sync", Mode: "job", NextRun: time.Now()},
 		},
 	}
 	volume := services.Volume{Name: "data", Protection: services.Protection{State: services.Overdue, Message: output, Error: output}}
@@ -54,6 +56,8 @@ func TestAlerts(t *testing.T) {
 		"good|shop/old has stopped crashing||",
 		"bad|Run 4 of shop/backup has failed|it exited|run `mezzo logs shop/backup`",
 		"good|Run 4 of shop/mail has failed|it exited|run `mezzo logs shop/mail`",
+		"bad|shop/etl is overdue|no run has succeeded for two of its periods; it hangs|kill",
+		"good|shop/sync is no longer overdue||",
 		"bad|The snapshots of data are overdue|it has no good snapshot|run `mezzo volumes`",
 		"good|10 jobs have failed, last frames|1000 of its 1000 elements did not succeed|run `mezzo queue history --failed`",
 	}

@@ -208,7 +208,7 @@ func servicesOf(now time.Time, projects []services.Project) (all []catalog.Servi
 				NotListening: s.NotListening > 0, Changed: cmp.Or(s.Rollout, &services.Rollout{}).Started,
 				Well:      s.State == services.Healthy || s.OnlyClosedPort() || s.State == services.Completed || s.LastOutcome == services.Succeeded,
 				ShouldRun: s.Desired > 0, Serves: s.Ready > 0 && !allLoop, Outage: s.Outage, FailedRun: s.FailedRun,
-				Release: s.Release, CrashLoop: s.CrashLoop,
+				Release: s.Release, CrashLoop: s.CrashLoop, Overdue: s.Overdue, HasNextRun: !s.NextRun.IsZero(),
 				Sites: slices.DeleteFunc(slices.Clone(s.Sites), func(site sites.Site) bool { return !site.Certificate.HasFailed() }),
 			})
 			if i == blamed {

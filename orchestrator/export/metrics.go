@@ -12,8 +12,7 @@ type measured struct {
 	*api.Service
 	labels  prom.Labels
 	blocked bool
-	// The latest runs of a job that have ended, and that have succeeded. Both are zero if there is none.
-	ended, succeeded api.Run
+	ended   api.Run // the latest run of a job that has ended; zero if there is none
 }
 
 // gauge is a metric that each service has, or each job. docs/reference/services.md lists them.
@@ -53,8 +52,11 @@ var gauges = []gauge{
 	{"job_last_run_failed", "1 if the latest run that has ended has failed", true, func(m *measured) int64 {
 		return flag(m.ended.Outcome == api.GaveUp)
 	}},
-	{"job_last_success_timestamp_seconds", "when a run last succeeded; 0 if none of the kept runs has", true, func(m *measured) int64 {
-		return max(m.succeeded.Ended.Unix(), 0)
+	{"job_last_success_timestamp_seconds", "when a run last succeeded; 0 if none has", true, func(m *measured) int64 {
+		return max(m.LastSuccess.Unix(), 0)
+	}},
+	{"job_overdue", "1 if a scheduled job has not succeeded for two of its periods", true, func(m *measured) int64 {
+		return flag(m.Overdue != nil)
 	}},
 }
 
@@ -75,9 +77,6 @@ func Metrics(projects []api.Project, runs []api.Run) (series []prom.Series) {
 		m := byScope[r.Scope]
 		if m != nil && m.ended.Number == 0 && (r.Outcome == api.Succeeded || r.Outcome == api.GaveUp) {
 			m.ended = r
-		}
-		if m != nil && m.succeeded.Number == 0 && r.Outcome == api.Succeeded {
-			m.succeeded = r
 		}
 	}
 	add := func(name, help string, labels prom.Labels, value int64) {

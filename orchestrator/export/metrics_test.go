@@ -37,20 +37,19 @@ func TestMetricsAreSharedFairly(t *testing.T) {
 
 func TestMetrics(t *testing.T) {
 	project := api.Project{Team: `a"nn`, Name: "shop", Services: []api.Service{
-		{Name: "backup", Mode: "job", State: api.Scheduled},
+		{Name: "backup", Mode: "job", State: api.Scheduled, LastSuccess: time.Unix(200, 0), Overdue: &api.OverdueJob{}},
 		{Name: "web", State: api.Degraded, Desired: 3, Ready: 2, Restarts: 4, Failing: 1, NotListening: 2},
 	}}
 	backup := api.Scope{Team: `a"nn`, Project: "shop", Service: "backup"}
 	text := scrape([]api.Project{project}, []api.Run{
 		{Scope: backup, Number: 4, Outcome: api.Skipped}, {Scope: backup, Number: 3, Outcome: api.GaveUp},
-		{Scope: backup, Number: 2, Outcome: api.Succeeded, Ended: time.Unix(200, 0)},
-		{Scope: backup, Number: 1, Outcome: api.Succeeded, Ended: time.Unix(100, 0)},
+		{Scope: backup, Number: 2, Outcome: api.Succeeded},
 	})
 	short := strings.NewReplacer(`project="shop",service=`, "", `,team="a\"nn"`, "").Replace(text)
 	for _, want := range []string{
 		`service_state{"web",state="degraded"} 1`, `service_replicas_ready{"web"} 2`, `service_restarts{"web"} 4`,
 		`service_replicas_failing{"web"} 1`, `service_replicas_not_listening{"web"} 2`,
-		`job_last_run_failed{"backup"} 1`, `job_last_success_timestamp_seconds{"backup"} 200`,
+		`job_last_run_failed{"backup"} 1`, `job_last_success_timestamp_seconds{"backup"} 200`, `job_overdue{"backup"} 1`,
 	} {
 		if !strings.Contains(short, "\nmezzo_"+want+"\n") {
 			t.Errorf("%s is missing in\n%s", want, text)

@@ -107,6 +107,10 @@ type Service struct {
 	StaleMounts []StaleMount `json:"stale_mounts,omitempty"`
 	// LastOutcome is that of a job's latest run that has succeeded or failed.
 	LastOutcome Outcome `json:"last_outcome,omitempty"`
+	// LastSuccess is when a run of a job last succeeded.
+	LastSuccess time.Time `json:"last_success,omitzero"`
+	// Overdue is set, in any State, while a scheduled job has not succeeded for two of its periods.
+	Overdue *OverdueJob `json:"overdue,omitempty"`
 	// Interrupted is set while it has no ready replica because of a planned stop, as in the move of its volume. That is no outage.
 	Interrupted bool `json:"interrupted,omitempty"`
 	// Outage is set in the state "down".
@@ -121,6 +125,13 @@ type Service struct {
 type Outage struct {
 	Since time.Time `json:"since"` // when the last ready replica was lost
 	Cause string    `json:"cause"` // such as "its machine h1 does not answer"
+	Next  string    `json:"next"`  // what to do, with a command
+}
+
+// OverdueJob says why a scheduled job has not succeeded for two of its periods. Like an Outage, it quotes nothing that a task has printed.
+type OverdueJob struct {
+	Since time.Time `json:"since"` // when the job became overdue
+	Cause string    `json:"cause"` // such as "run 7 has been active for 2d"
 	Next  string    `json:"next"`  // what to do, with a command
 }
 

@@ -27,12 +27,13 @@ const (
 	RevertedDisk  Topic = "reverted_disk"  // an agent has returned with an older disk
 	AvoidedAgent  Topic = "avoided_agent"  // a job or a service avoids an agent, because its tasks keep failing there; a condition
 	BlockedLaunch Topic = "blocked_launch" // a job or a service has not been able to start for minutes; a condition
+	Overdue       Topic = "overdue"        // a scheduled job has not succeeded for two of its periods; a condition
 )
 
 // IsCondition reports whether the alerts of a topic last, and have an end.
 func (t Topic) IsCondition() bool {
 	return slices.Contains([]Topic{
-		Outage, CrashLoop, Snapshots, StuckShim, SickAgent, Certificate, Paused, AvoidedAgent, BlockedLaunch, Clock,
+		Outage, CrashLoop, Snapshots, StuckShim, SickAgent, Certificate, Paused, AvoidedAgent, BlockedLaunch, Clock, Overdue,
 	}, t)
 }
 

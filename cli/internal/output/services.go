@@ -31,11 +31,11 @@ func PrintServices(out io.Writer, projects []services.Project, owners, colour bo
 			hidden["RESTARTS"] = hidden["RESTARTS"] && s.Restarts == 0
 			hidden["MESSAGE"] = hidden["MESSAGE"] && messageOf(s) == ""
 			rows := &others
-			if s.State == services.IsDown {
+			if s.State == services.IsDown || s.Overdue != nil {
 				rows = &down
 			}
 			*rows = append(*rows, []string{
-				p.Team, p.Name + "/" + s.Name, StateText(s.State), ready, ReleaseText(s.Release),
+				p.Team, p.Name + "/" + s.Name, ServiceState(s), ready, ReleaseText(s.Release),
 				ShortImage(s.Image), Abridged(Addresses(s), 3), strconv.Itoa(s.Restarts), messageOf(s),
 			})
 		}
@@ -60,8 +60,19 @@ func PrintServices(out io.Writer, projects []services.Project, owners, colour bo
 	return PrintSites(out, allSites, owners)
 }
 
-// messageOf returns the message of a service. For one that is down it has a cause and a command.
+// ServiceState returns the state of a service for a table. That a job is overdue matters more than what it does at the moment.
+func ServiceState(s *services.Service) string {
+	if s.Overdue != nil {
+		return "overdue"
+	}
+	return StateText(s.State)
+}
+
+// messageOf returns the message of a service. For one that is down or overdue it has a cause and a command.
 func messageOf(s *services.Service) string {
+	if s.Overdue != nil {
+		return s.Message + "; " + s.Overdue.Next
+	}
 	o := s.Outage
 	if o == nil || strings.Contains(s.Message, o.Next) {
 		return s.Message

@@ -21,6 +21,9 @@ func Alerts(o ExternalState, failed services.FailedJobs) (all []webhooks.Alert) 
 		if x.Kind == api.KindService {
 			all = append(all, x.judgeOutage(), x.judgeCrashLoop())
 		}
+		if x.HasNextRun || x.Overdue != nil {
+			all = append(all, x.judgeSchedule())
+		}
 		if x.FailedRun != nil {
 			all = append(all, x.judgeRun())
 		}
@@ -66,6 +69,16 @@ func (x *Service) judgeCrashLoop() webhooks.Alert {
 		}
 	case x.Well || !x.ShouldRun:
 		a.Verdict, a.Title = webhooks.Good, x.Name+" has stopped crashing"
+	}
+	return a
+}
+
+// judgeSchedule judges whether a scheduled job gets its work done.
+func (x *Service) judgeSchedule() webhooks.Alert {
+	a := webhooks.Alert{Topic: webhooks.Overdue, Subject: x.Name, Verdict: webhooks.Good, Title: x.Name + " is no longer overdue"}
+	if o := x.Overdue; o != nil {
+		a.Verdict, a.Title = webhooks.Bad, x.Name+" is overdue"
+		a.Since, a.Cause, a.Next = o.Since, "no run has succeeded for two of its periods; "+o.Cause, o.Next
 	}
 	return a
 }

@@ -194,7 +194,7 @@ func (all findings) addServices(vis *Visibility, list []Service, groups map[grou
 			title = "does not listen on a published port"
 		}
 		aside := x.Reason == reasons.SetAside
-		hasAlert := x.Outage != nil || x.FailedRun != nil || x.FailedRelease != nil
+		hasAlert := x.Outage != nil || x.FailedRun != nil || x.FailedRelease != nil || x.Overdue != nil
 		if title == "" && !aside && !hasAlert || !vis.seesServicesOf(x.Team) {
 			continue
 		}
@@ -264,6 +264,9 @@ func (all findings) addAlerts(x *Service) (covered bool) {
 	switch {
 	case x.Outage != nil:
 		all.add(api.ServiceDown, secondsOf(x.Outage.Since), id, func() api.Problem { return problemOf(x.judgeOutage(), x.Ref, "") })
+		return true
+	case x.Overdue != nil:
+		all.add(api.ServiceProblem, secondsOf(x.Overdue.Since), id, func() api.Problem { return problemOf(x.judgeSchedule(), x.Ref, x.Message) })
 		return true
 	case x.FailedRun != nil && x.judgeRun().Verdict == webhooks.Bad:
 		all.add(api.ServiceProblem, secondsOf(x.FailedRun.Time), id, func() api.Problem { return problemOf(x.judgeRun(), x.Ref, x.Message) })

@@ -49,12 +49,14 @@ type Service struct {
 	Well         bool      // it is healthy or has completed, or its last run has succeeded
 	Changed      time.Time // when its latest rollout began
 
-	ShouldRun, Serves bool                // it has desired replicas; and ready ones, and not all are in a crash loop
-	Outage            *services.Outage    // as in the API for services
-	CrashLoop         *services.CrashLoop // likewise
-	FailedRun         *services.FailedRun // likewise
-	FailedRelease     *services.Release   // of its project, with a Failure; only one of a project's services has it
-	Sites             []sites.Site        // those of its sites that have no valid certificate, or whose renewal fails
+	ShouldRun, Serves bool                 // it has desired replicas; and ready ones, and not all are in a crash loop
+	Outage            *services.Outage     // as in the API for services
+	CrashLoop         *services.CrashLoop  // likewise
+	FailedRun         *services.FailedRun  // likewise
+	Overdue           *services.OverdueJob // likewise
+	HasNextRun        bool                 // it has a schedule, and is not stopped
+	FailedRelease     *services.Release    // of its project, with a Failure; only one of a project's services has it
+	Sites             []sites.Site         // those of its sites that have no valid certificate, or whose renewal fails
 }
 
 // ServiceUsage returns the sums over the live tasks of each service and job.

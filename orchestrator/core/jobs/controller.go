@@ -35,6 +35,7 @@ func New(j *state.Service, placer *placement.Placer, reporter *status.Reporter) 
 // FitSlots starts the runs that are due, and reconciles the active ones.
 func (c *controller) FitSlots() {
 	j := c.job
+	j.CorrectDeadline()
 	retireEnded(j)
 	j.SweepSlots() // New slots could fill each Flush, and the old ones would never be deleted.
 	switch {

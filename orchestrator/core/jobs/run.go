@@ -66,6 +66,9 @@ func endRunAt(j *state.Service, r *state.Run, at time.Time, outcome api.Outcome,
 	record.Outcome = outcome
 	record.Message = message
 	record.Ended = at
+	if outcome == api.Succeeded {
+		j.NoteSuccess(at)
+	}
 	if message != "" {
 		message = ": " + message
 	}

@@ -106,6 +106,7 @@ func EndStop(s *state.Service) {
 	r := s.Edit()
 	if !r.StoppedAt.IsZero() {
 		r.Job.Scheduled = state.Latest(r.Job.Scheduled, s.Store.Now)
+		r.Job.AwaitSuccess(s.Current, s.Store.Now)
 	}
 	r.StoppedAt = time.Time{}
 }

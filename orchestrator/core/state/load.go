@@ -38,6 +38,7 @@ func (st *Store) Load(records map[string][]byte) error {
 			err = fmt.Errorf("service %s of project %s lacks its version %d: %w", s.Name, s.Project, s.CurrentNumber, errs.Corrupt)
 			return
 		}
+		s.convertDeadline()
 		s.Controller = st.newController(s)
 		s.ClaimVolumes()
 		s.quarantine()

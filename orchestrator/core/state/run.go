@@ -21,6 +21,12 @@ type JobRecord struct {
 	// Scheduled is the latest time in the job's schedule that has been handled. A change of the schedule resets it to the
 	// current time. Read it with Service.ScheduledUpTo.
 	Scheduled time.Time `json:"scheduled,omitzero"`
+	// Succeeded is when a run last succeeded. It outlasts the history of runs.
+	Succeeded time.Time `json:"succeeded,omitzero"`
+	// Awaited is since when a success has been awaited, and Deadline is when the job is overdue without one. Both are wall times,
+	// and zero without a schedule. Only AwaitSuccess sets them.
+	Awaited  time.Time `json:"awaited,omitzero"`
+	Deadline time.Time `json:"deadline,omitzero"`
 }
 
 // Run is one execution of a job. It consists of one or more completions, each of which gets a slot.

@@ -399,6 +399,9 @@ func (s *Service) SetCurrent(v *Version) {
 	r.Replicas = s.ReplicasWith(v)
 	if first || scheduleOf(s.Current) != scheduleOf(v) {
 		r.Job.Scheduled = s.Store.Now
+		if v.Schedule == nil || !s.IsOverdue() { // Another schedule does not make up for the missing runs.
+			r.Job.AwaitSuccess(v, s.Store.Now)
+		}
 	}
 	s.Current, r.CurrentNumber = v, v.Number
 	s.TrimAhead()
@@ -454,7 +457,7 @@ func (s *Service) StartOver(next *spec.Service) {
 	r := s.Edit()
 	r.Removed, r.StoppedAt = false, time.Time{}
 	r.StableNumber, r.Ahead = 0, nil
-	r.Job.Template, r.Job.Settled = "", false
+	r.Job = JobRecord{LastRun: r.Job.LastRun}
 	r.Unclaimed = false
 	s.Current = nil
 }

@@ -103,6 +103,10 @@ func (rep *Reporter) show(s *state.Service) api.Service {
 	out.Ports = ShowPorts(v.Spec.Task.Ports)
 	out.StaleMounts = edits.Show(s)
 	out.LastOutcome = lastOutcome(s)
+	out.LastSuccess, out.Overdue = s.Job.Succeeded, rep.showOverdue(s)
+	if out.Overdue != nil {
+		out.Message = join(overdueText(s), cmp.Or(out.Message, out.Overdue.Cause))
+	}
 	out.Interrupted = s.Gap.Planned && !s.Gap.Down && !s.Gap.Since.IsZero()
 	out.Outage, out.CrashLoop, out.FailedRun = rep.showOutage(s), showCrashLoop(s), showFailedRun(s)
 	for _, sl := range s.Slots {

@@ -397,6 +397,13 @@ export interface Outage {
 /** services.Outcome */
 export type Outcome = "superseded" | "in_progress" | "succeeded" | "rolled_back" | "failed" | "skipped";
 
+/** services.OverdueJob */
+export interface OverdueJob {
+  cause: string;
+  next: string;
+  since: string;
+}
+
 /** services.Plan */
 export interface Plan {
   changes: Change[] | null;
@@ -544,12 +551,14 @@ export interface Service {
   image: string;
   interrupted?: boolean;
   last_outcome?: Outcome;
+  last_success?: string;
   message?: string;
   mode: string;
   name: string;
   next_run?: string;
   not_listening?: number;
   outage?: Outage;
+  overdue?: OverdueJob;
   ports?: string[];
   ready: number;
   reason?: ReasonsCode;

@@ -126,6 +126,32 @@ func (s *Schedule) Next(after time.Time) time.Time {
 	}
 }
 
+// maxGrace limits the time that Deadline leaves for a run to finish.
+const maxGrace = time.Hour
+
+// Deadline returns when a job is overdue if no run succeeds after the given time, or zero if the schedule has too few times left.
+//
+// Two times of the schedule must have come, so a weekend without runs does not count. Two periods must have passed too, measured by
+// the shorter of the next two. The run that is due then gets half of its period to finish, but at most an hour. For example, a job
+// that runs at 02:00 and has succeeded on Monday at 02:10 is overdue on Wednesday at 03:10.
+func (s *Schedule) Deadline(after time.Time) time.Time {
+	var times [3]time.Time
+	last := after
+	for i := range times {
+		last = s.Next(last)
+		if last.IsZero() {
+			return last
+		}
+		times[i] = last
+	}
+	first, second := times[1].Sub(times[0]), times[2].Sub(times[1])
+	due := after.Add(2 * min(first, second)).UTC().Truncate(time.Second)
+	if due.Before(times[1]) {
+		due = times[1]
+	}
+	return due.Add(min(second/2, maxGrace))
+}
+
 // firstReaches returns the first instant at which the zone's clocks show wall or a later time.
 func (s *Schedule) firstReaches(wall time.Time) time.Time {
 	t := wall.Add(-24 * time.Hour).In(s.zone) // earlier than the result in every zone

@@ -1385,6 +1385,15 @@ class ServicesOutage(TypedDict):
 ServicesOutcome: TypeAlias = 'Literal["superseded", "in_progress", "succeeded", "rolled_back", "failed", "skipped"]'
 
 
+class ServicesOverdueJob(TypedDict):
+    """OverdueJob says why a scheduled job has not succeeded for two of its periods. Like an Outage, it quotes nothing that a task has
+    printed."""
+
+    cause: str
+    next: str
+    since: str
+
+
 class ServicesOversized(TypedDict):
     """Oversized is a service, or a group of jobs with one name, that reserves far more than it uses."""
 
@@ -1614,12 +1623,14 @@ class ServicesService(TypedDict):
     image: str
     interrupted: NotRequired[bool]
     last_outcome: NotRequired[ServicesOutcome]
+    last_success: NotRequired[str]
     message: NotRequired[str]
     mode: str
     name: str
     next_run: NotRequired[str]
     not_listening: NotRequired[int]
     outage: NotRequired[ServicesOutage]
+    overdue: NotRequired[ServicesOverdueJob]
     ports: NotRequired[list[str]]
     ready: int
     reason: NotRequired[ReasonsCode]
