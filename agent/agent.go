@@ -142,6 +142,8 @@ type Deps struct {
 	TokenKeys func() []ed25519.PublicKey
 	// Mirror holds the masters' logins and rules. If it is nil, only the files in Config.Guard apply.
 	Mirror *store.Mirror
+	// SiteMetrics returns the series of the HTTPS proxy for /metrics. It may be nil.
+	SiteMetrics func() []prom.Series
 	// Metrics returns further series for /metrics. It may be nil.
 	Metrics func(context.Context) []prom.Series
 	// ListenLocal opens the unix socket on which this machine's administrators use the API without a
@@ -339,7 +341,8 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.find, Blobs: blobServer(a.loop.disk, d, apiGuard),
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics, Results: a.loop.records.results,
 		UsageBatch: a.loop.tally.batch, EqualsRoot: d.EqualsRoot, SyncSites: d.SyncSites, SiteLog: d.SiteLog, ClusterRange: d.ClusterRange,
-		VolumeOps: a.loop.volumeOps, Volumes: a.loop.volumes, HasCertificate: d.Identity != nil, Disk: a.loop.disk.manager,
+		SiteMetrics: d.SiteMetrics,
+		VolumeOps:   a.loop.volumeOps, Volumes: a.loop.volumes, HasCertificate: d.Identity != nil, Disk: a.loop.disk.manager,
 	})
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/wire/ingress"
 	"mezzo/api/wire/routes"
+	"mezzo/internal/prom"
 	"mezzo/network/proxy"
 	"mezzo/network/view"
 	"mezzo/network/wiring"
@@ -154,6 +155,9 @@ func (n *Network) SiteLog(ctx context.Context, q ingress.LogQuery) (ingress.Repo
 	log, err := n.ports.sites.keeper.ReadLog(ctx, q)
 	return ingress.Report{Log: log}, err
 }
+
+// SiteMetrics returns the counters of this agent's HTTPS proxy. The Owner of a site's series is its team's principal.
+func (n *Network) SiteMetrics() []prom.Series { return n.ports.sites.keeper.Metrics() }
 
 // firewallProblem explains that the machine's firewall keeps visitors from the proxy, or returns "". The agent opens no port itself,
 // because only the operator knows who may connect.

@@ -1,15 +1,19 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"mezzo/access"
+	"mezzo/access/guard"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/labels"
+	"mezzo/api/mezzo/teams"
 	"mezzo/internal/prom"
 	"mezzo/isolator"
 )
@@ -62,6 +66,7 @@ func (s *Server) prometheus(w http.ResponseWriter, r *http.Request) error {
 		isHidden := func(one prom.Series) bool { return visible.hidesVolumesOf != nil && visible.hidesVolumesOf(one.Owner) }
 		series = append(series, slices.DeleteFunc(s.VolumeOps.Metrics(), isHidden)...)
 	}
+	series = append(series, s.siteSeries(r.Context(), snap.Agent.GetHostname())...)
 	for name, value := range s.metricValues(snap) {
 		kind, help := describeMetric(name)
 		if converted, ok := prom.FromMesos(name, kind, help, value); ok && !isOnlyForMesos(name) {
@@ -73,6 +78,27 @@ func (s *Server) prometheus(w http.ResponseWriter, r *http.Request) error {
 	}
 	prom.Serve(w, r, series)
 	return nil
+}
+
+// siteSeries returns the counters of the HTTPS proxy, without the sites of teams whose services the caller may not see.
+func (s *Server) siteSeries(ctx context.Context, host string) (series []prom.Series) {
+	if s.SiteMetrics == nil {
+		return nil
+	}
+	policy, caller := s.Guard.Policy(), guard.Caller(ctx)
+	visible := map[string]bool{"": true} // by principal
+	for _, one := range s.SiteMetrics() {
+		if _, known := visible[one.Owner]; !known {
+			visible[one.Owner] = policy.Allows(caller, access.OnTeam(access.ViewServices, teams.Of(one.Owner)))
+		}
+		if one.Owner == "" {
+			one.Labels = prom.Labels{"agent": host}
+		}
+		if visible[one.Owner] {
+			series = append(series, one)
+		}
+	}
+	return series
 }
 
 // taskSeries returns the usage of the tasks that started before a time. A custom executor counts as one task, because its

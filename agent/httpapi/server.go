@@ -82,6 +82,8 @@ type Config struct {
 	HasCertificate bool
 	// FindTokens makes the server look for the token of an executor that sends none.
 	FindTokens bool
+	// SiteMetrics is as in package network. It may be nil.
+	SiteMetrics func() []prom.Series
 	// Metrics returns further series for /metrics. It may be nil.
 	Metrics   func(context.Context) []prom.Series
 	Disk      *disk.Manager      // admits the imports of volumes

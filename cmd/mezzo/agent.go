@@ -358,6 +358,7 @@ func (m *machine) newAgent(ctx context.Context, cfg agent.Config, d agentDeps) (
 		Caches:     containers.Caches(),
 		SyncSites:  cluster.SyncSites, SiteLog: cluster.SiteLog, TryLaunch: trialOf(cfg.WorkDir, containers, cluster),
 	}
+	deps.SiteMetrics = cluster.SiteMetrics
 	if m.cfg.network.cni.ConfigDir != "" {
 		deps.LacksCNI = plugins.Lacks
 	}

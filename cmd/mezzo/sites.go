@@ -33,7 +33,7 @@ func (f *servicesFeature) knownMachines() ([]hostnames.Machine, error) {
 func (f *servicesFeature) hostNames() (all []certificates.Name, known bool) {
 	records, known := f.scheduler.HostNames()
 	for host, r := range records {
-		all = append(all, certificates.Name{Host: host, Team: r.Team, InUse: r.Service != "", Options: r.Options})
+		all = append(all, certificates.Name{Host: host, Team: r.Team, InUse: r.Service != "", Service: r.Service, Options: r.Options})
 	}
 	return all, known
 }

@@ -21,8 +21,9 @@ import (
 
 // The kinds of metrics.
 const (
-	Counter = "counter"
-	Gauge   = "gauge"
+	Counter   = "counter"
+	Gauge     = "gauge"
+	Histogram = "histogram"
 )
 
 // Labels are the labels of one series. The values may come from tenants. Prometheus ignores an empty one.
@@ -31,11 +32,17 @@ type Labels map[string]string
 // Series is the current value of one metric with one set of labels.
 type Series struct {
 	Name   string // such as "mezzo_master_tasks_running"; all series with one name have the same Kind and Help
-	Kind   string // Counter or Gauge
+	Kind   string // Counter, Gauge or Histogram
 	Help   string
 	Labels Labels
-	Value  float64
-	Owner  string // the tenant that causes this series; may be empty
+	Value  float64 // for a Histogram, the sum of its observations
+	Owner  string  // the tenant that causes this series; may be empty
+	// Bounded exempts a name from MaxSeries, because the caller limits its series. All series with one name have the same value.
+	Bounded bool
+
+	// Only a Histogram has these: the number of observations, and how many of them are at most each upper bound.
+	Count   uint64
+	Buckets map[float64]uint64
 }
 
 // Limits of a response.
@@ -91,8 +98,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	omitted := 0
 	for _, family := range families {
-		omitted += max(0, len(family)-MaxSeries)
-		for _, s := range fairShare(family) {
+		kept := fairShare(family)
+		omitted += len(family) - len(kept)
+		for _, s := range kept {
 			out <- s.metric(family[0].Kind, family[0].Help)
 		}
 	}
@@ -102,7 +110,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 // fairShare returns at most MaxSeries series, which it takes from their owners in turn. So a tenant with very many
 // objects can't push out those of another. It chooses by the labels, so that each scrape has the same series.
 func fairShare(family []Series) []Series {
-	if len(family) <= MaxSeries {
+	if len(family) <= MaxSeries || family[0].Bounded {
 		return family
 	}
 	type ranked struct {
@@ -135,12 +143,17 @@ func (s Series) metric(kind, help string) prometheus.Metric {
 			names, values = append(names, name), append(values, labelValue(value))
 		}
 	}
-	valueType := prometheus.GaugeValue
-	if kind == Counter {
-		valueType = prometheus.CounterValue
-	}
 	desc := prometheus.NewDesc(s.Name, help, names, nil)
-	metric, err := prometheus.NewConstMetric(desc, valueType, s.Value, values...)
+	var metric prometheus.Metric
+	var err error
+	switch kind {
+	case Histogram:
+		metric, err = prometheus.NewConstHistogram(desc, s.Count, s.Value, s.Buckets, values...)
+	case Counter:
+		metric, err = prometheus.NewConstMetric(desc, prometheus.CounterValue, s.Value, values...)
+	default:
+		metric, err = prometheus.NewConstMetric(desc, prometheus.GaugeValue, s.Value, values...)
+	}
 	if err != nil {
 		return prometheus.NewInvalidMetric(desc, err)
 	}

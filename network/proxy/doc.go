@@ -9,6 +9,7 @@
 // The Keeper stores the table of sites, opens the ports, and starts, adopts and replaces the process. In the process, the server
 // ends TLS and finds the site, an exchange forwards one request, and the budget shares the memory among all connections.
 // balancer.go finds the visitor behind a trusted proxy, and log.go records what each site's visitors get.
+// metrics.go counts the requests for Prometheus.
 package proxy
 
 import (
@@ -32,7 +33,7 @@ type order struct {
 	Table   *ingress.Table    `json:"table,omitempty"`   // nil leaves the table unchanged
 	Routes  map[string]Route  `json:"routes"`            // by host name; nil leaves the routes unchanged
 	Trusted *trust.List       `json:"trusted,omitempty"` // nil leaves the trusted proxies unchanged
-	Log     *ingress.LogQuery `json:"log,omitempty"`     // asks for status.Log instead of status.Requests
+	Log     *ingress.LogQuery `json:"log,omitempty"`     // asks for status.Log instead of the counts
 	Peers   []netip.AddrPort  `json:"peers,omitempty"`   // as in Network; nil leaves them unchanged
 	// Period is the longest pause between two rounds of the agent.
 	Period time.Duration `json:"period,omitempty"`
@@ -44,6 +45,7 @@ type order struct {
 type status struct {
 	Process   string                    `json:"process"` // as in ingress.Report
 	Requests  map[string]sites.Requests `json:"requests,omitempty"`
+	Traffic   map[string]*traffic       `json:"traffic,omitempty"`   // by host name, for the sites that have had a request
 	Evictions uint64                    `json:"evictions,omitempty"` // since the process began
 	Notices   []notice                  `json:"notices,omitempty"`   // since the last status
 	Log       *sites.Log                `json:"log,omitempty"`

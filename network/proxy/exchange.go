@@ -208,7 +208,7 @@ func (x *exchange) accept(r *http.Response) error {
 func (x *exchange) beginResponse(status int) {
 	x.status = status
 	if x.site != nil {
-		x.site.count(status)
+		x.site.count(status, x.latency())
 	}
 	// To keep an HTTP/1 connection, package http would first discard the rest of the body, which the backend may still want.
 	isLeaving := x.server.draining.Load() || x.server.isAside.Load()
@@ -226,7 +226,7 @@ func (x *exchange) fail(_ http.ResponseWriter, _ *http.Request, err error) {
 	switch {
 	case x.in.Context().Err() != nil:
 		x.status = statusVisitorGone
-		x.site.count(statusVisitorGone)
+		x.site.count(statusVisitorGone, x.latency())
 		panic(http.ErrAbortHandler) // a visitor that has only closed its sending side must not get an empty 200
 	case errors.Is(err, errNoBackend):
 		x.refuse(http.StatusServiceUnavailable, err)
@@ -252,6 +252,8 @@ type upload struct {
 	stall *time.Timer // runs during each Read
 	limit time.Duration
 	err   atomic.Pointer[error] // of the last Read that has failed
+	// arrived is when the last Read returned, in nanoseconds since processStart.
+	arrived atomic.Int64
 }
 
 // Read implements io.Reader.
@@ -259,6 +261,7 @@ func (u *upload) Read(p []byte) (int, error) {
 	u.stall.Reset(u.limit)
 	n, err := u.body.Read(p)
 	u.stall.Stop()
+	u.arrived.Store(int64(time.Since(processStart)))
 	if err != nil {
 		u.err.Store(new(err))
 	}

@@ -80,6 +80,7 @@ type Keeper struct {
 	holds    atomic.Bool                   // see HoldsPorts
 	table    atomic.Pointer[ingress.Table] // the latest; never nil
 	unsaved  atomic.Pointer[failedWrite]   // nil while tableFile matches table
+	metrics  atomic.Pointer[measured]      // from the latest answer of the current process; nil without sites
 	storing  sync.Mutex                    // orders the changes of table and of the files
 
 	mu     sync.Mutex     // guards the next two
@@ -187,7 +188,7 @@ func check(t *ingress.Table) error {
 		return fmt.Errorf("the thumbprint is not in base64url: %w", errs.Invalid)
 	}
 	for i, s := range t.Sites {
-		if s.Name == "" || max(len(s.Name), len(s.Principal)) > maxText || len(s.Chain)+len(s.Key) > ingress.MaxChainBytes {
+		if s.Name == "" || max(len(s.Name), len(s.Principal), len(s.Service)) > maxText || len(s.Chain)+len(s.Key) > ingress.MaxChainBytes {
 			return fmt.Errorf("site number %d has no name, or is too large: %w", i+1, errs.Invalid)
 		}
 	}
@@ -295,6 +296,7 @@ func (k *Keeper) round(ctx context.Context) ingress.Report {
 	t := k.table.Load()
 	report := ingress.Report{Version: t.Version}
 	if len(t.Sites) == 0 {
+		k.metrics.Store(nil)
 		k.cfg.Problem(k.stop())
 		k.cfg.Network() // it notices that the ports are free
 		return report
@@ -325,6 +327,9 @@ func (k *Keeper) round(ctx context.Context) ingress.Report {
 		s, err = send(c, false, syncTimeout)
 		report.Process, report.Requests, report.Evictions = s.Process, s.Requests, s.Evictions
 		report.Serving = err == nil
+		if err == nil {
+			k.metrics.Store(&measured{t.Sites, s.Traffic, s.Evictions})
+		}
 	}
 	for _, c := range slices.Clone(k.children) {
 		if !c.isCurrent { // it keeps accepting visitors until its successor does

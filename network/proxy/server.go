@@ -90,18 +90,22 @@ func (s *server) apply(o order) status {
 			if kept == nil || kept.principal != listed.Principal {
 				kept = &site{name: listed.Name, principal: listed.Principal, requests: sites.Requests{}}
 			}
+			kept.setService(listed.Service)
 			kept.setCertificate(listed)
 			kept.options.Store(&listed.Options)
 			next.sites[listed.Name] = kept
 		}
 		s.configureLogs(next, o.Table.Sites)
 	}
-	result := status{Process: s.id, Requests: map[string]sites.Requests{}}
+	result := status{Process: s.id, Requests: map[string]sites.Requests{}, Traffic: map[string]*traffic{}}
 	result.Evictions, result.Notices = s.budget.evicted.Load(), s.budget.notices.take()
 	for name, current := range next.sites {
 		current.setRoute(s.routes[name])
 		if counts := current.counts(); len(counts) > 0 {
 			result.Requests[name] = counts
+		}
+		if t := current.measure(); t != nil {
+			result.Traffic[name] = t
 		}
 	}
 	s.table.Store(next)
@@ -113,7 +117,8 @@ func (s *server) apply(o order) status {
 		}
 	}
 	if o.Log != nil {
-		result.Log, result.Requests = s.readLog(o.Log), nil
+		result.Log = s.readLog(o.Log)
+		result.Requests, result.Traffic = nil, nil
 	}
 	return result
 }

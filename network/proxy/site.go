@@ -19,7 +19,7 @@ const avoidFor = 5 * time.Second
 
 // site is a host name of one owner. A name that changes its owner becomes another site.
 type site struct {
-	name, principal string
+	name, principal string                          // as in ingress.Site; they never change
 	source          ingress.Site                    // what certificate was parsed from; only server.apply uses it
 	certificate     atomic.Pointer[tls.Certificate] // nil until the site has one
 	options         atomic.Pointer[sites.Options]   // never nil
@@ -29,6 +29,8 @@ type site struct {
 	backends []*backend     // replaced, never changed
 	turn     int            // the position of the last backend that was picked
 	requests sites.Requests // never nil
+	service  string         // as in ingress.Site
+	traffic  traffic        // since the site has led to service
 	trial    trial          // the latest; see try
 }
 
@@ -132,13 +134,14 @@ func (b *backend) rank() int {
 }
 
 // count counts a response. An unknown status counts as the first of its class, so that a backend can't invent hundreds of metrics.
-func (s *site) count(status int) {
+func (s *site) count(status int, latency time.Duration) {
 	if http.StatusText(status) == "" && status != statusVisitorGone {
 		status -= status % 100
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.requests[status]++
+	s.traffic.add(status, latency)
 }
 
 func (s *site) counts() sites.Requests {

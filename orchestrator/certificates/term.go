@@ -262,7 +262,7 @@ func (t *term) publish() {
 		if !site.InUse() {
 			continue
 		}
-		entry := ingress.Site{Name: host, Principal: teams.Principal(site.Team), Options: site.Options()}
+		entry := ingress.Site{Name: host, Principal: teams.Principal(site.Team), Service: site.Service(), Options: site.Options()}
 		if c := site.Current(); c != nil {
 			entry.Chain, entry.Key = c.Chain, c.Key
 		}

@@ -24,6 +24,7 @@ func VolumeMetrics(volumes []api.Volume) (series []prom.Series) {
 		}
 		withState := maps.Clone(labels)
 		withState["state"] = cmp.Or(string(p.State), "unknown")
+		withState["source"] = string(p.Source)
 		add("protection", "1, with the label state: protected, saved, pending, off, overdue, at_risk, "+
 			"no_machine, no_space, no_freezer or unknown", withState, 1)
 		var last, newer int64

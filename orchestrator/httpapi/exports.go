@@ -12,6 +12,7 @@ import (
 	"mezzo/api/limits/intake"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
+	"mezzo/internal/httpserve"
 	"mezzo/internal/prom"
 	"mezzo/orchestrator/export"
 	"mezzo/orchestrator/tenant"
@@ -88,6 +89,10 @@ func (h *handler) serveMetrics(w http.ResponseWriter, r *http.Request) (any, err
 
 // forward passes a GET to the leader, with the caller's own login.
 func (s *Server) forward(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Query().Get("followers") == "empty" && httpserve.Normalize(r.URL.Path, "/master") == api.MetricsPath {
+		prom.ServeOnly(w, r, nil) // A Prometheus that scrapes all masters would otherwise store each series once for each of them.
+		return
+	}
 	leader := s.deps.Leader()
 	if leader == "" || r.Header.Get("Via") == via {
 		s.refuse(w, r, tenant.ErrNotLeading)

@@ -68,6 +68,8 @@ type Site struct {
 	Name string `json:"name"` // in lower case, without a final dot
 	// Principal is that of the team that owns the name. The proxy sends requests only to this principal's tasks.
 	Principal string `json:"principal"`
+	// Service is the service that gets the requests, as "PROJECT/SERVICE". It only labels the site's metrics.
+	Service string `json:"service,omitempty"`
 	// Chain has the certificates in PEM, the site's own first, and Key its private key in PEM. Both are empty until the site has one.
 	Chain string `json:"chain,omitempty"`
 	Key   string `json:"key,omitempty"`

@@ -22,7 +22,8 @@ import (
 // Name is a host name that a team owns.
 type Name struct {
 	Host, Team string
-	InUse      bool // false while the name is only reserved
+	InUse      bool   // false while the name is only reserved
+	Service    string // as in sites.Site
 	Options    sites.Options
 }
 
@@ -71,6 +72,7 @@ type Site struct {
 	host      string        // its key in State.Sites
 	inUse     bool          // as in Name
 	options   sites.Options // likewise
+	service   string        // likewise
 	finding   Problem       // of the latest check
 	obstacle  Problem       // why the latest check was not followed by an order, unless the reason is Attempts.Failure
 	retry     time.Time     // when the next order may begin, as of the latest check
@@ -191,7 +193,7 @@ func (s *State) Update(now time.Time, names []Name) {
 			s.Sites[n.Host] = site
 			s.save(site)
 		}
-		site.inUse, site.options = n.InUse, n.Options
+		site.inUse, site.options, site.service = n.InUse, n.Options, n.Service
 		s.noteNeed(now, site)
 	}
 	for host := range s.Sites {
@@ -251,3 +253,6 @@ func (s *State) SetUploaded(now time.Time, site *Site, c *Certificate) {
 
 // Options returns how the proxies are to serve the name.
 func (s *Site) Options() sites.Options { return s.options }
+
+// Service returns the service that gets the site's requests, as "PROJECT/SERVICE".
+func (s *Site) Service() string { return s.service }

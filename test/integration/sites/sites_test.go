@@ -105,8 +105,11 @@ func TestTwoTeams(t *testing.T) {
 			t.Errorf("the team shop sees the other team's site:\n%s", shown)
 		}
 		leader := c.Leader()
-		n.Expect("the metrics", n.Client.Sh(fmt.Sprintf("curl -fsS --cacert %s/authority.crt -u shop:%s https://%s:5050/services/metrics",
-			n.Dir, shop.Secret, leader.IP)), `^mezzo_site_requests_total\{code="200",host="shop.example.com",.*\} [1-9]`)
+		metrics := n.Client.Sh(fmt.Sprintf("curl -fsS --cacert %s/authority.crt -u shop:%s https://%s:5051/metrics", n.Dir, shop.Secret, leader.IP))
+		n.Expect("the metrics", metrics, `^mezzo_site_requests_total\{code="200",host="shop.example.com",.*\} [1-9]`)
+		if strings.Contains(metrics, blogHost) {
+			t.Errorf("the team shop sees the other team's series:\n%s", metrics)
+		}
 
 		leader.PowerOff()
 		for _, h := range netns.Without(c.Agents, leader) {
