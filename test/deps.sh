@@ -28,8 +28,8 @@ packages() {
 		command -v javac >/dev/null || echo default-jdk-headless
 		# For building and running MPI programs.
 		echo mpich libmpich-dev gcc libc6-dev
-		echo prometheus # with promtool
-		echo pebble     # an ACME server
+		echo prometheus prometheus-alertmanager # with promtool
+		echo pebble                             # an ACME server
 		# The proxies in the docs' examples, in front of sites and behind them.
 		echo haproxy caddy
 		echo musl-tools # the resolver of Alpine's C library

@@ -19,5 +19,5 @@ scrape_configs:
     basic_auth: *login
     tls_config: *tls
     metrics_path: /services/metrics
-    params: {team: ["*"], mezzo_key: [none]} # with mezzo_key, followers forward instead of redirecting
+    params: {team: ["*"], mezzo_key: [none], followers: [empty]} # only the leader has series, and no master redirects
     static_configs: *masters

@@ -38,7 +38,7 @@ volumes:
 `
 
 func TestCluster(t *testing.T) {
-	testenv.NeedProgram(t, "prometheus", "promtool")
+	testenv.NeedProgram(t, "prometheus", "promtool", "prometheus-alertmanager")
 	netns.Run(t, func(n *netns.Network) {
 		c := &cluster{Cluster: netns.StartCluster(n, netns.Options{Agents: 1}), secrets: map[string]string{}}
 		c.image = n.Busybox()
@@ -57,6 +57,10 @@ func TestCluster(t *testing.T) {
 		testTenants(t, c)
 		testCopy(t, c)
 		forward := testPortForward(t, c)
+		p.await(c, "count(max_over_time(up[1h]) == 1) >= 7")
+		// A loaded machine may cause the first two, and the file has turned the volume's snapshots off.
+		p.await(c, `absent(ALERTS{alertname!~"MezzoLogSlow|MezzoLeaderChangesOften",severity!="info"})`)
+		incident := testIncident(t, c, p)
 		testDashboard(t, c, p)
 
 		// The commands and the alerts follow the next leader.
@@ -70,6 +74,7 @@ func TestCluster(t *testing.T) {
 		c.Until("the watch shows a task that has ended", func() bool { return failed.MatchString(watch.Output()) })
 		c.Until("the forwarded port works again", func() bool { return fetch(forward+"/name") != "" })
 		testAlerts(c, p, lost)
+		incident.testRecovery(t)
 		if got := watch.Output(); len(failed.FindAllString(got, -1)) != 1 || watch.Ended() {
 			t.Errorf("the watch:\n%s", got)
 		}

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -116,16 +115,15 @@ type prometheus string
 
 // startPrometheus follows docs/operation/monitoring.md, with the test's own hosts and paths, and with shorter times.
 func startPrometheus(t *testing.T, c *cluster) prometheus {
-	rules, err := filepath.Abs(shipped)
-	must(t, err)
+	c.Write("alerts.yml", read(t, shipped+"alerts.yml"))
 	c.Write("mezzo.secret", c.secrets["prometheus"]+"\n")
 	c.Write("mezzo.crt", c.Masters[0].Run("cat", c.Masters[0].WorkDir()+"/identity/authority.crt"))
 	config := strings.NewReplacer(
-		"/usr/share/mezzo/monitoring", rules, "/etc/prometheus", c.Dir, "15s", "2s", "30s", "0s",
+		"/usr/share/mezzo/monitoring", c.Dir, "/etc/prometheus", c.Dir, "15s", "2s", "30s", "0s",
 		`"h1:`, `"m1:`, `"h2:`, `"m2:`, `"h3:`, `"m3:`, `"h4:5051", "h5:5051"`, `"`+c.Agents[0].IP+`:5051"`,
 	).Replace(read(t, shipped+"prometheus.yml"))
 	p := c.Client.Spawn("prometheus", "--config.file="+c.Write("prometheus.yml", config), "--storage.tsdb.path="+c.Dir+"/tsdb",
-		"--web.listen-address=127.0.0.1:9090", "--log.level=warn")
+		"--web.listen-address=127.0.0.1:9090", "--log.level=warn", "--web.enable-lifecycle")
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("Prometheus: %s\n%s", p.Output(), fetch("http://127.0.0.1:9090/api/v1/targets"))
@@ -152,10 +150,12 @@ func testDashboard(t *testing.T, c *cluster, p prometheus) {
 	text := read(t, shipped+"dashboard.json")
 	must(t, json.Unmarshal([]byte(text), &dashboard))
 	queries := 0
-	variables := strings.NewReplacer("$team", "default", "$principal", "team:default", "$__rate_interval", "5m")
+	variables := strings.NewReplacer("$team", "default|eng", "$principal", "team:default", "$__rate_interval", "5m")
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {
-			p.await(c, variables.Replace(target.Expr))
+			if !strings.Contains(target.Expr, "last_success") { // testRecovery causes the first success
+				p.await(c, variables.Replace(target.Expr))
+			}
 			queries++
 		}
 	}
@@ -163,11 +163,12 @@ func testDashboard(t *testing.T, c *cluster, p prometheus) {
 		t.Errorf("only %d queries of the dashboard were checked", queries)
 	}
 	for _, name := range regexp.MustCompile(`\b(mezzo|process)_\w+`).FindAllString(text+read(t, shipped+"alerts.yml"), -1) {
-		p.await(c, name)
+		if name != "mezzo_service_team_unknown" { // only a team that does not answer has it
+			p.await(c, name)
+		}
 	}
 	p.await(c, `count(89 < (mezzo_certificate_expiry_timestamp_seconds{certificate="machine"} - time()) / 86400 < 91) == 4`)
 	p.await(c, `count(mezzo_log_replica_lag_entries == 0) == 3`)
-	p.await(c, `absent(ALERTS{alertname!~"MezzoLogSlow|MezzoLeaderChangesOften"})`) // a loaded machine may cause these two
 	if rules := fetch(string(p) + "/api/v1/rules"); !strings.Contains(rules, `"health":"ok"`) || strings.Contains(rules, `"health":"err"`) {
 		t.Errorf("the rules: %s", rules)
 	}
