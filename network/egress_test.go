@@ -79,7 +79,7 @@ func TestEgress(t *testing.T) {
 	bob.cannotReach(h.node, h.address)
 }
 
-// TestEgressDuringReload has the moment of a reload in which the old rules still run, but their map is empty.
+// TestEgressDuringReload has the moment of a reload in which the old rules still run, but their maps are empty.
 func TestEgressDuringReload(t *testing.T) {
 	l := newLab(t, 1, unowned)
 	h := l.hosts[0]
@@ -88,7 +88,7 @@ func TestEgressDuringReload(t *testing.T) {
 	defer open.Close()
 	ask(open, testenv.Timeout)
 	h.kill()
-	h.sh("nft flush map inet mezzo reach_outside")
+	h.sh(`nft -t list maps | sed -n 's/^\tmap \(.*\) {$/flush map inet mezzo \1/p' | nft -f -; ! nft list maps | grep elements`)
 	must(open.Write([]byte("x")))
 	h.start()
 	if got := ask(open, testenv.Timeout); got != "x" {
