@@ -69,7 +69,7 @@ func (s *Server) askContainer(w http.ResponseWriter, r *http.Request, verb strin
 	case err != nil:
 		return err
 	case t.container == nil:
-		return fmt.Errorf("the task has ended, so only its sandbox is left: %w", errs.Conflict)
+		return fmt.Errorf("the task has ended, so only its output directory is left: %w", errs.Conflict)
 	case len(name) > maxPathBytes || strings.Contains(name, "\x00"):
 		return fmt.Errorf("%.100q is no valid path: %w", name, errs.Invalid)
 	}

@@ -387,7 +387,7 @@ export interface Ref {
   team?: string;
   /** of a service or job; empty for a one-off job, whose ID is that of `mezzo queue` */
   project?: string;
-  /** as in Task; only for the task of a Problem or an Event */
+  /** as in Task; only for the target of a Problem, or the task of an Event */
   may_read_files?: boolean;
 }
 

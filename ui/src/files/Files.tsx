@@ -20,6 +20,9 @@ interface Props {
   link: (params: Params) => string;
 }
 
+/** "Sandbox" is a word of Mesos. */
+const names = { container: "container", sandbox: "output directory" };
+
 const join = (dir: string, name: string) => (dir ? `${dir.replace(/\/$/, "")}/${name}` : name);
 
 /** Files browses a task's container or its sandbox. It shows a file only as text, whatever its name or content suggests. */
@@ -43,18 +46,15 @@ export function Files({ task, closed, sandbox, link }: Props) {
         {place === "container" ? (
           <>
             The files of the container, with its volumes, as the task's user sees them.{" "}
-            {sandbox && <a href={link({ in: "sandbox" })}>Show the sandbox</a>}
+            {sandbox && <a href={link({ in: "sandbox" })}>Show the output directory</a>}
           </>
         ) : (
-          <>
-            The sandbox: the directory <code>$MESOS_SANDBOX</code>, which has the task's output and outlasts the task.{" "}
-            {closed ?? <a href={link({})}>Show the container</a>}
-          </>
+          <>The task's output directory, which outlasts the task. {closed ?? <a href={link({})}>Show the container</a>}</>
         )}
       </p>
       <div class="toolbar">
         <nav class="file-path mono" aria-label="Path">
-          {[place, ...parts].map((part, i) => (
+          {[names[place], ...parts].map((part, i) => (
             <a key={i} href={linkTo(root + parts.slice(0, i).join("/"))} aria-current={i === parts.length ? "location" : undefined}>
               {visible(part)}
             </a>
@@ -93,7 +93,7 @@ export function Files({ task, closed, sandbox, link }: Props) {
   );
 }
 
-const deadEnd = (place: Place) => (place === "container" ? "leads nowhere" : "leads nowhere in the sandbox");
+const deadEnd = (place: Place) => (place === "container" ? "leads nowhere" : "leads nowhere in the output directory");
 
 const columns = (place: Place, download: (file: Entry) => string): Column<Entry>[] => [
   {
@@ -108,7 +108,8 @@ const columns = (place: Place, download: (file: Entry) => string): Column<Entry>
   {
     title: "Size",
     kind: "number",
-    cell: (file) => (typeOf(file) === "file" ? bytes(file.size) : <span class="muted">{typeOf(file) ?? deadEnd(place)}</span>),
+    cell: (file) =>
+      typeOf(file) === "file" ? bytes(file.size) : <span class="muted">{typeOf(file) ?? (file.target ? deadEnd(place) : file.type)}</span>,
   },
   { title: "Changed", kind: "number", wide: true, cell: (file) => <Age at={file.modified} ago /> },
   { title: "Mode", wide: true, cell: (file) => <span class="mono muted">{file.mode}</span> },

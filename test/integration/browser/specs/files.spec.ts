@@ -37,9 +37,9 @@ test("Files shows a container with its volumes and follows links, and then the s
   expect(readFileSync(await (await download).path(), "utf8") === "x".repeat(3_000_000)).toBe(true);
 
   await mezzo("bob", "stop", `${project}/app`);
-  await expect(main).toContainText(/The sandbox.*have ended with the task/);
+  await expect(main).toContainText(/The task's output directory.*have ended with the task/);
   await expect(row(page, "stdout")).toHaveCount(1);
-  await expect(row(page, "outside")).toContainText("leads nowhere in the sandbox");
+  await expect(row(page, "outside")).toContainText("leads nowhere in the output directory");
   await link(page, /^results\//).click();
   await link(page, "report").click();
   await expect(main.locator("pre")).toHaveText("result");

@@ -30,7 +30,7 @@ test("a task's log follows, and its terminal and files work, behind a proxy", as
   expect(readFileSync(await (await download).path(), "utf8")).toBe("first\nsecond\n");
 
   await tab(page, "Files");
-  await link(page, "Show the sandbox").click();
+  await link(page, "Show the output directory").click();
   await expect(row(page, "note")).toBeVisible();
   await accessible(page);
   await link(page, "note").click();
@@ -47,7 +47,7 @@ test("the overview leads from a failure to its log", async ({ page }) => {
   writeFileSync(`${cluster.dir}/${name}.yaml`, JSON.stringify({ name, services }));
   await mezzo("ann", "up", "-f", `${name}.yaml`).catch(() => {});
   await page.goto(`${page.url().split("#")[0]}#/?problems=all`); // a busy machine, or another test, may fill the short list
-  await page.getByRole("listitem").filter({ hasText: name }).getByRole("link", { name: /^Log of/ }).click();
+  await page.getByRole("listitem").filter({ hasText: name }).getByRole("link", { name: /^Log of/ }).first().click();
   await expect(page.getByRole("log")).toContainText("no such table");
   await mezzo("ann", "down", `${name}/`);
 });
@@ -75,7 +75,7 @@ test("hostile names, logs and files stay text", async ({ page }) => {
   await tab(page, "Logs");
   await expect(page.getByRole("log")).toContainText("<script>alert(2)</script>");
   await tab(page, "Files");
-  await link(page, "Show the sandbox").click();
+  await link(page, "Show the output directory").click();
   await link(page, `${markup}.html`).click();
   await expect(page.getByRole("main")).toContainText("<script>alert(2)</script>");
   await expect(page.locator('[onerror], a[href^="javascript"]')).toHaveCount(0);
