@@ -114,17 +114,17 @@ func (c *Catalog) searchRoles(vis *Visibility, q *Query) []ranked {
 func searchJobs(vis *Visibility, q *Query, jobs []services.OneOff) []ranked {
 	f := newFinder(q, func(i int) identity { return identity{ID: fmt.Sprintf("%09d", i)} })
 	for i := range jobs {
-		job := &jobs[i]
-		name := strings.ToLower(job.Name)
-		if id := strings.ToLower(job.ID); !strings.HasPrefix(name, q.Words[0]) {
-			name = id
-		}
-		if _, index, isElement := services.SplitElementID(job.ID); isElement && q.Words[0] == services.ElementID(strings.ToLower(job.Name), index) {
-			name = q.Words[0]
-		}
-		if vis.seesServicesOf(job.Team) {
-			// A job comes before its own tasks, and an exact match comes first even if it has ended.
-			f.add(i, name, job.Ended.IsZero() || name == q.Words[0] && name != strings.ToLower(job.Name))
+		job, word := &jobs[i], q.Words[0]
+		id, name := strings.ToLower(job.ID), strings.ToLower(job.Name)
+		_, index, isElement := services.SplitElementID(id)
+		switch {
+		case !vis.seesServicesOf(job.Team):
+		case word == id, isElement && word == services.ElementID(name, index): // It comes first, even if it has ended.
+			f.add(i, word, true)
+		case strings.HasPrefix(name, word):
+			f.add(i, name, job.Ended.IsZero())
+		default:
+			f.add(i, id, job.Ended.IsZero())
 		}
 	}
 	vis.Work += len(jobs)

@@ -1,22 +1,30 @@
 import { forTeam } from "../actions/commands";
 import { useLive } from "../api/live";
 import type { JobHistory, JobUsage, OneOff } from "../api/services";
-import { Age, type Column, Loaded, LocalTable, Notice, Prose, Status, Table } from "../components";
+import { Age, Choice, type Column, Loaded, LocalTable, Notice, Prose, Status, Table } from "../components";
 import { dateTime, duration, megabytes, none, plural } from "../lib/format";
-import { to } from "../lib/router";
+import { to, useParam } from "../lib/router";
 
 const limit = 200;
 
+/** The leader filters, so that many successes can't push a failure off the list. */
+const choices = [
+  ["all", "All"],
+  ["failed", "Not succeeded"],
+] as const;
+
 /** History lists the jobs of a team that have ended, as `mezzo queue history` does. */
 export function History({ team }: { team: string }) {
-  const live = useLive<JobHistory>("services/one-offs/history", { team, limit });
+  const [shown, show] = useParam("state", "all");
+  const failed = shown === "failed";
+  const live = useLive<JobHistory>("services/one-offs/history", { team, limit, failed }, true);
   return (
     <Loaded live={live} what="jobs that have ended">
       {({ jobs, omitted, forgotten }) => (
         <>
           {!!omitted && (
             <Notice tone="idle">
-              <Prose text={forTeam(`The list lacks ${plural(omitted, "older job")}; \`mezzo queue history\` finds them.`, team)} />
+              <Prose text={forTeam(`The list lacks ${plural(omitted, "older job")}; the search and \`mezzo queue history\` find them.`, team)} />
             </Notice>
           )}
           {forgotten && (
@@ -26,10 +34,11 @@ export function History({ team }: { team: string }) {
             label={`ended jobs of ${team}`}
             rows={jobs ?? []}
             columns={columns}
+            tools={<Choice label="State" options={choices} value={shown} onChange={show} />}
             text={(job) => `${job.id} ${job.name} ${job.state} ${job.user}`}
             rowKey={(job) => job.id}
             rowHref={(job) => to.array(team, job.id)}
-            empty={<p class="muted">No job has ended in the last 8 days.</p>}
+            empty={<p class="muted">No job has {failed ? "failed" : "ended"} in the last 8 days.</p>}
           />
         </>
       )}

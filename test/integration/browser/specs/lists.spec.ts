@@ -38,6 +38,14 @@ test("the search finds arrays, elements and dropped jobs, also under a new leade
   await page.keyboard.press("Enter");
   await expect(heading(page)).toHaveText(`${array}.42`);
 
+  const good = await run("bob", unique("good"), "true");
+  await mezzo("bob", "queue", "wait", good);
+  await page.goto(page.url().replace(/#.*/, "#/queue/bob"));
+  await expect(row(page, good)).toBeVisible();
+  await button(page, "Not succeeded").click();
+  await expect(row(page, good)).toHaveCount(0);
+  await expect(row(page, film)).toContainText("dropped");
+
   await button(page, "Log out").click();
   await expect(button(page, "Log in")).toBeVisible();
   await logIn(page, "ann");
