@@ -2,9 +2,11 @@ package tenant
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"mezzo/access"
+	"mezzo/api/errs"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 )
@@ -15,34 +17,43 @@ import (
 // Errors: errs.Unavailable.
 func (set *Set) Commands(ctx context.Context, c access.Caller, scope api.Scope, verbs []api.Verb) (api.Commands, error) {
 	out := api.Commands{Verbs: []api.Verb{}, Releases: []uint64{}}
-	if len(verbs) == 0 {
-		return out, nil
+	var candidates []api.Command
+	for _, verb := range verbs {
+		candidates = append(candidates, api.Command{Verb: verb})
 	}
-	err := set.with(ctx, scope.Team, func(one *tenant) error {
-		accepts := func(command api.Command) bool {
-			command.Scope, command.DryRun = scope, true
+	if slices.Contains(verbs, api.Rollback) {
+		if err := set.Read(ctx, scope.Team, func(one View) error {
+			for _, r := range one.Releases(scope) {
+				candidates = append(candidates, api.Command{Verb: api.Rollback, Release: r.Number})
+			}
+			return nil
+		}); err != nil {
+			return out, err
+		}
+	}
+	for _, command := range candidates { // The team can schedule between two of them.
+		command.Scope, command.DryRun = scope, true
+		var refusal error
+		err := set.with(ctx, scope.Team, func(one *tenant) error {
 			if command.Verb == api.Scale {
 				command.Replicas = new(fewestReplicas(one.core.Spec(scope.Project, scope.Service)))
 			}
-			_, err := one.command(set.ctx, c, command)
-			return err == nil
-		}
-		for _, verb := range verbs {
-			if accepts(api.Command{Verb: verb}) {
-				out.Verbs = append(out.Verbs, verb)
-			}
-		}
-		if !slices.Contains(verbs, api.Rollback) {
+			_, refusal = one.command(set.ctx, c, command)
 			return nil
+		})
+		switch {
+		case err != nil:
+			return out, err
+		case errors.Is(refusal, errs.Unavailable): // It is unknown, so the caller should ask again.
+			return out, refusal
+		case refusal != nil:
+		case command.Release != 0:
+			out.Releases = append(out.Releases, command.Release)
+		default:
+			out.Verbs = append(out.Verbs, command.Verb)
 		}
-		for _, r := range one.core.Releases(scope.Project) {
-			if accepts(api.Command{Verb: api.Rollback, Release: r.Number}) {
-				out.Releases = append(out.Releases, r.Number)
-			}
-		}
-		return nil
-	})
-	return out, err
+	}
+	return out, nil
 }
 
 // fewestReplicas returns the lowest number to which a service can be scaled. It exceeds no limit. s may be nil.

@@ -46,6 +46,8 @@ type FrameworkDetail struct {
 	Labels          []Label      `json:"labels"`
 	Events          []Event      `json:"events"` // the newest first
 	May             []Permission `json:"may"`    // of MayTeardown
+	// Team is set if it is the built-in scheduler's framework, which runs all services and jobs of that team.
+	Team string `json:"team,omitempty"`
 }
 
 // Explanation is the answer to GET /views/explain: why a framework gets no offers, as mezzo frameworks explain shows it.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/teams"
 	api "mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 )
@@ -101,6 +102,9 @@ func (c *Catalog) Framework(vis *Visibility, q *Query) (api.FrameworkDetail, err
 		Capabilities:    []string{}, Labels: showLabels(info.GetLabels()), May: may,
 		Events: timeline(vis, f.journal, f.tasks, again,
 			api.Event{Time: f.src.Registered, What: "registered"}, api.Event{Time: f.src.Unregistered, What: "removed"}),
+	}
+	if f.isBuiltIn() {
+		d.Team = teams.Of(f.key.principal)
 	}
 	// A link with another scheme, such as javascript:, would run a tenant's code in the page.
 	if u, err := url.Parse(info.GetWebuiUrl()); err == nil && (u.Scheme == "http" || u.Scheme == "https") && len(u.String()) < maxMessage {

@@ -19,10 +19,17 @@ export function TeardownAction({ framework }: { framework: FrameworkDetail }) {
           obstacle={obstacle}
           onClose={close}
         >
-          <p>
-            The master kills its {plural(framework.tasks, "task")}, and removes the framework. It can't subscribe with this ID again. Its
-            reservations and volumes are kept.
-          </p>
+          {framework.team ? (
+            <p>
+              <b>This stops all services and jobs of team {framework.team}.</b> The master kills their {plural(framework.tasks, "task")},
+              and none starts again until a member deploys or restarts something. Volumes are kept.
+            </p>
+          ) : (
+            <p>
+              The master kills its {plural(framework.tasks, "task")}, and removes the framework. It can't subscribe with this ID again. Its
+              reservations and volumes are kept.
+            </p>
+          )}
         </Confirm>
       )}
     </Action>

@@ -12,7 +12,10 @@ const asking = new Map<string, Promise<Commands>>();
  */
 export function useCommands(me: Caller | undefined, project: Project, service?: string): Commands | undefined {
   const scope = { team: project.team, project: project.name, service };
-  const states = project.services?.map((s) => [s.state, s.version, s.running, s.last_outcome, s.rollout?.outcome]);
+  // A rollback depends on how the rollouts have ended, and a job's next run on its present one.
+  const outcomes = [...new Set(project.services?.map((s) => s.rollout?.outcome))].sort();
+  const own = project.services?.find((s) => s.name === service);
+  const states = [outcomes, own?.state, own?.version, own?.last_outcome, own?.rollout?.outcome];
   const key = JSON.stringify([scope, me?.may, project.revision, project.blocked, states]);
   return useAnswer(key, async () => {
     if (!me) return undefined;

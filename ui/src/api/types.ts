@@ -445,6 +445,8 @@ export interface FrameworkDetail extends Framework {
   events: Event[];
   /** of MayTeardown */
   may: Permission[];
+  /** Team is set if it is the built-in scheduler's framework, which runs all services and jobs of that team. */
+  team?: string;
 }
 
 /** Explanation is the answer to GET /views/explain: why a framework gets no offers, as mezzo frameworks explain shows it. */

@@ -87,13 +87,14 @@ function Failures({ team, whole, known, columns }: { team: string; whole: OneOff
       <div class="stack">
         <NextStep team={team} job={whole} />
         {indexes && (
-          <fieldset class="field failed-indexes" aria-label="Failed indexes">
+          <fieldset class="failed-indexes">
+            <legend class="muted">Failed indexes</legend>
             <Command text={indexes} />
           </fieldset>
         )}
         {error !== undefined && <Notice title="The list may be incomplete">{messageOf(error)}</Notice>}
         <LocalTable<OneOff>
-          label={`failed jobs of ${whole.id}`}
+          label={whole.gang ? "failed ranks" : "failed elements"}
           limit={each}
           rows={data ?? [...detailed.values()]}
           columns={columns.map((column) => ({ ...column, cell: (job) => column.cell(detailed.get(job.id) ?? job) }))}

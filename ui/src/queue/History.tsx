@@ -24,7 +24,9 @@ export function History({ team }: { team: string }) {
         <>
           {!!omitted && (
             <Notice tone="idle">
-              <Prose text={forTeam(`The list lacks ${plural(omitted, "older job")}; the search and \`mezzo queue history\` find them.`, team)} />
+              <Prose
+                text={forTeam(`The list lacks ${plural(omitted, "older job")}; the search and \`mezzo queue history\` find them.`, team)}
+              />
             </Notice>
           )}
           {forgotten && (

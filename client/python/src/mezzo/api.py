@@ -2761,6 +2761,7 @@ class ViewsFrameworkDetail(TypedDict):
     started: NotRequired[str]
     state: ViewsFrameworkState
     tasks: int
+    team: NotRequired[str]
     used: ViewsUsage
     user: NotRequired[str]
     waiting: int

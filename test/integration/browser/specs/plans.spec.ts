@@ -88,6 +88,13 @@ test("a quota's dialog keeps what a colleague sets meanwhile, and asks for Force
   }
 });
 
+test("the teardown of a team's own framework says that it stops the team", async ({ page }) => {
+  const { projects } = JSON.parse(await mezzo("ann", "services", "-o", "json"));
+  await visit(page, "test", `frameworks/${projects[0].framework_id}`);
+  await button(page, "Tear down").click();
+  await expect(page.getByRole("dialog")).toContainText("This stops all services and jobs of team ann.");
+});
+
 test("a draining agent shows its deadline, and Reactivate cancels the drain", async ({ page }) => {
   // The other agent has the volume of the project shop.
   const [host, other] = (await mezzo("test", "volumes", "--team=ann")).includes("a1 ") ? ["a2", "a1"] : ["a1", "a2"];
