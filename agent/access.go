@@ -18,6 +18,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/access/store"
 	"mezzo/access/token"
+	"mezzo/access/trail"
 	"mezzo/agent/volume/blobstore"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/repository"
@@ -28,7 +29,7 @@ import (
 // newGuard creates the guard that authenticates and authorizes requests to the HTTP API. It accepts
 // two kinds of tokens: those that this agent issues to its containers, and those that masters issue
 // at login.
-func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
+func newGuard(c Config, d Deps, key token.ContainerKey, entries guard.Trail) (*guard.Guard, error) {
 	cfg := c.Guard
 	cfg.Hosts = append([]string{c.Hostname, c.AdvertiseIP}, cfg.Hosts...) // names by which browsers may reach the agent
 	check := func(text string) (access.Caller, error) {
@@ -42,7 +43,7 @@ func newGuard(c Config, d Deps, key token.ContainerKey) (*guard.Guard, error) {
 		// A token issued for a single agent must name a host in this agent's certificate, and its machine.
 		return token.Check(d.TokenKeys(), text, d.Identity().IsAudience, time.Now())
 	}
-	deps := guard.Deps{Log: d.Log, Token: check}
+	deps := guard.Deps{Log: d.Log, Trail: entries, Source: trail.Source(d.TokenKeys), Token: check}
 	if d.Mirror != nil {
 		deps.Cluster = d.Mirror
 	}

@@ -168,6 +168,7 @@ type Agent struct {
 	waiting  *deadline.Idle  // the connections of all listeners that have no admitted request
 	home     *home           // the locked work_dir, and the identity saved in it
 	loop     *loop           // owns the core
+	audit    *auditReporter  // passes audit entries to the leader
 	linker   *linker         // maintains the connection to the master
 	server   *httpapi.Server // serves all listeners
 	vitals   *health.Reader  // takes the readings that decide whether the agent is sick
@@ -276,7 +277,8 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	apiGuard, err := newGuard(a.cfg, d, key)
+	a.audit = newAuditReporter(info.GetHostname(), a.cfg.WorkDir, d)
+	apiGuard, err := newGuard(a.cfg, d, key, a.audit)
 	if err != nil {
 		return err
 	}
@@ -329,7 +331,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	masters.Standby = masterlink.NewStandbyPool(d.Identity, newRandom())
 	dial := namingDialer(mirrorDialer(dialMaster(credentials, masters.Standby, d.Address.Connected), d.Mirror, d.Log), d.SetMasters)
 	a.linker = &linker{
-		lookout: masters, dial: dial,
+		lookout: masters, dial: a.audit.dialer(dial),
 		backoffFactor: a.cfg.RegistrationBackoffFactor, random: newRandom(),
 		log: d.Log.With("component", "link"), owner: a.loop,
 	}
@@ -469,6 +471,10 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() error {
 		defer stopLoop()
 		return a.serve(serving)
+	})
+	g.Go(func() error {
+		a.audit.Run(serving)
+		return nil
 	})
 	g.Go(func() error {
 		a.loop.daemon.FollowNameService(serving)

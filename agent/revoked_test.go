@@ -62,7 +62,7 @@ func TestRevokedAgentLosesItsTickets(t *testing.T) {
 		Log: slog.New(slog.DiscardHandler), Identity: func() *authority.Identity { return identity },
 		TokenKeys: func() []ed25519.PublicKey { return trust.TokenKeys },
 	}
-	g, err := newGuard(Config{}, d, nil)
+	g, err := newGuard(Config{}, d, nil, nil)
 	check(err)
 	server := blobServer(&diskWatch{blobs: blobstore.New(blobstore.Config{Dir: t.TempDir()})}, d, g)
 	send := func(holder, method, query, body string, meanwhile func()) *httptest.ResponseRecorder {

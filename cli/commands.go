@@ -30,7 +30,7 @@ func Commands(d Deps, admin ...*cobra.Command) []*cobra.Command {
 		with(auth.TeamCommand(d), role.UsageCommand(d), webhook.Command(d)),
 		with(auth.ContextCommand(d), auth.KubeconfigCommand(d)),
 		auth.UserCommand(d), auth.WhoamiCommand(d), auth.LoginCommand(d), auth.LogoutCommand(d),
-		cluster.NetworkCommand(d), cluster.UICommand(d),
+		cluster.AuditCommand(d), cluster.NetworkCommand(d), cluster.UICommand(d),
 		describe.Command(d),
 		with(framework.Command(d), framework.ExplainCommand(d)),
 		with(image.Command(d), registry.Command(d)),

@@ -56,7 +56,7 @@ var allCommands = []struct {
 		{"login, logout, whoami", "Log in to a cluster; log out; show your account"},
 		{"context", "Switch between clusters, or print a kubeconfig for one"},
 		{"team", "Choose your team; manage members, usage reports and webhooks"},
-		{"user, acl", "Manage accounts; allow or deny single actions"},
+		{"user, acl, audit", "Manage accounts; allow or deny single actions; see who did what"},
 	}},
 	{"Cluster:", []row{
 		{"local", "Start a cluster on this machine, to try mezzo"},
@@ -75,7 +75,7 @@ var allCommands = []struct {
 var whoMay = map[string][]string{
 	"Only an operator or an admin can run this command.": {
 		"agents deactivate", "agents reactivate", "drain", "roles quota rm", "roles quota set", "roles weights set", "admin replog status",
-		"sites release",
+		"sites release", "audit",
 	},
 	"Only an admin can run this command, or an operator who is a member of the team.":    {"recover", "volumes return"},
 	"Only an admin gets all checks of a cluster, and only root gets those of a machine.": {"doctor"},

@@ -105,6 +105,7 @@ func (h *agentRelay) serve(w http.ResponseWriter, r *http.Request) {
 		httpapi.Fail(w, err)
 		return
 	}
+	t.Source = h.logins.vouch(r, "Bearer "+t.Token)
 	h.agents.Serve(w, r, t)
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/access/guard"
+	"mezzo/access/token"
 	"mezzo/api/mezzo/web"
 	"mezzo/gateway/relay"
 	"mezzo/master/httpapi"
@@ -50,5 +51,7 @@ func (h *forwarder) serve(w http.ResponseWriter, r *http.Request, leader string)
 		r = r.Clone(r.Context())
 		r.Header.Set("Authorization", "Bearer "+text)
 	}
+	r = r.Clone(r.Context())
+	r.Header.Set(token.SourceHeader, h.logins.vouch(r, r.Header.Get("Authorization")))
 	h.charge(func(w http.ResponseWriter, r *http.Request) { h.leader.Serve(w, r, leader) })(w, r)
 }

@@ -162,6 +162,18 @@ func (h *logins) sign(c access.Caller, agent string, expires time.Time, machines
 	return token.Sign(key, c, agent, expires, machines...)
 }
 
+// vouch returns a token.SourceHeader with the address of r's client, for a request that this master passes on with the given
+// Authorization header. It is empty if the master can't sign.
+func (h *logins) vouch(r *http.Request, authorization string) (text string) {
+	if h.registrar == nil {
+		return ""
+	}
+	if key, err := h.registrar.Authority().TokenKey(); err == nil {
+		text, _ = token.SignSource(key, h.guard.From(r), authorization, time.Now().Add(agentTokenLifetime)) // else the trail shows this master
+	}
+	return text
+}
+
 // issueToken responds with a new token for caller. If agent is not empty, the token is valid only at
 // the agent with that host name or address, on one of the machines with the given IDs.
 func (h *logins) issueToken(

@@ -74,6 +74,10 @@ type Registrar struct {
 	cfg     RegistrarConfig
 	current atomic.Pointer[authority.Authority] // the newest version that this master knows; never nil
 
+	// OnJoin is called for each machine that joins, and with the error for each that may not. It may be nil. Set it before the
+	// Registrar serves requests.
+	OnJoin func(r *http.Request, m authority.Machine, names []string, refusal error)
+
 	hosts    hostIndex
 	changeMu sync.Mutex // held while the authority is changed, or replaced by the one in the log
 
@@ -111,7 +115,7 @@ func (g *Registrar) Join(w http.ResponseWriter, r *http.Request) {
 			err = g.checkNames(r.Context(), m.ID, req.Names, r.RemoteAddr)
 		}
 		return m, err
-	})
+	}, g.OnJoin)
 }
 
 // admit returns the machine that asks to join, or an error if it may not.
@@ -149,7 +153,7 @@ func (g *Registrar) machineFromSiteCert(r *http.Request) (authority.Machine, err
 // Renew serves POST /renew: a machine that connects with its certificate gets a new one for the
 // same ID.
 func (g *Registrar) Renew(w http.ResponseWriter, r *http.Request) {
-	g.serve(w, r, func(*authority.Authority, CertRequest) (authority.Machine, error) { return peerMachine(r) })
+	g.serve(w, r, func(*authority.Authority, CertRequest) (authority.Machine, error) { return peerMachine(r) }, nil)
 }
 
 // peerMachine returns the machine that sent a request.
@@ -186,7 +190,11 @@ func respond(w http.ResponseWriter, body any) {
 // if that machine may not have one.
 func (g *Registrar) serve(w http.ResponseWriter, r *http.Request,
 	identify func(*authority.Authority, CertRequest) (authority.Machine, error),
+	report func(*http.Request, authority.Machine, []string, error),
 ) {
+	if report == nil {
+		report = func(*http.Request, authority.Machine, []string, error) {}
+	}
 	var req CertRequest
 	if !decode(w, r, &req) {
 		return
@@ -202,6 +210,7 @@ func (g *Registrar) serve(w http.ResponseWriter, r *http.Request,
 	}
 	if err != nil {
 		g.cfg.Log.Warn("refused to sign a certificate", "from", r.RemoteAddr, "err", err)
+		report(r, m, req.Names, err)
 		httpserve.Refuse(w, http.StatusForbidden, "%s", errs.Text(err))
 		return
 	}
@@ -215,6 +224,7 @@ func (g *Registrar) serve(w http.ResponseWriter, r *http.Request,
 		return
 	}
 	g.cfg.Log.Info("certificate signed", "machine", m.String(), "from", r.RemoteAddr, "names", req.Names)
+	report(r, m, req.Names, nil)
 	respond(w, reply)
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mezzo/access"
+	"mezzo/api/limits/intake"
 	"mezzo/api/mezzo/audit"
 	"mezzo/api/mezzo/teams"
 )
@@ -39,7 +40,7 @@ type originKey struct{}
 // withOrigin returns r with its origin. A request that a component makes during a client's request has that client's address.
 func (g *Guard) withOrigin(r *http.Request) *http.Request {
 	o := &origin{from: g.clientOf(r)}
-	if isActing(r) {
+	if intake.IsInProcess(r.Context()) {
 		outer, ok := r.Context().Value(originKey{}).(*origin)
 		o.isRoutine = !ok || outer.isRoutine
 		if ok {
@@ -49,8 +50,6 @@ func (g *Guard) withOrigin(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), originKey{}, o))
 }
 
-func isActing(r *http.Request) bool { return r.Context().Value(actingKey{}) != nil }
-
 // clientOf returns the address of r's client. For a request that a master has passed on, that is the address which the master has signed.
 func (g *Guard) clientOf(r *http.Request) string {
 	if g.deps.Source != nil {
@@ -58,7 +57,7 @@ func (g *Guard) clientOf(r *http.Request) string {
 			return from
 		}
 	}
-	if !remoteIP(r).IsValid() && !isActing(r) {
+	if !remoteIP(r).IsValid() && !intake.IsInProcess(r.Context()) {
 		return "local"
 	}
 	return remoteHost(r)
@@ -159,7 +158,7 @@ func (g *Guard) auditRefusal(r *http.Request, c access.Caller, status int, why s
 	record.Entry.Reason = why
 	record.Entry = record.Entry.Bounded()
 	writeLine(g.lines, c.String(), record.Entry, "method", method, "path", path, "status", status)
-	if status != http.StatusServiceUnavailable && !isActing(r) { // those say nothing about a client
+	if status != http.StatusServiceUnavailable && !intake.IsInProcess(r.Context()) { // those say nothing about a client
 		g.add(record)
 	}
 }
@@ -209,6 +208,9 @@ func (g *Guard) recordOf(r *http.Request, c access.Caller, class audit.Class, ou
 	if c.Container != nil { // a tenant can start any number of them, so they get no shares of their own
 		e.Account = c.String()
 		share.Owner = "containers of " + cmp.Or(a.Details["owner"], teams.Principal(a.Team))
+		if class.IsRefusal() { // the container has chosen the object
+			share.Owner = "containers"
+		}
 	}
 	return audit.Record{Share: share, Entry: stamped(e)}
 }

@@ -84,10 +84,10 @@ type Deps struct {
 // for each handler, and handlers call Allow for permissions that depend on the request's body.
 // All methods are safe for concurrent use.
 type Guard struct {
-	cfg         Config
-	deps        Deps
-	lines       *slog.Logger // Deps.Audit, or its default
-	browsers    browserCheck
+	cfg         Config                            // never changed after New
+	deps        Deps                              // likewise
+	lines       *slog.Logger                      // Deps.Audit, or its default
+	browsers    browserCheck                      // refuses the requests of other web sites
 	credentials *watchedFile[*access.Credentials] // nil if there is no credentials file
 	rules       *watchedFile[*access.Rules]       // nil unless the ACLs come from a file
 	inlineRules *access.Rules                     // nil unless the ACLs are given inline

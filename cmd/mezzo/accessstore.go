@@ -33,6 +33,7 @@ func startAccessStore(
 		TLS: d.MasterTLS, Rules: c.Guard.Rules,
 		Credentials: c.Guard.Credentials,
 		Log:         d.Log.With("component", "access"), Audit: cmp.Or(d.Audit, d.Log.With("component", "audit")),
+		Trail:    d.Trail,
 		Restored: func() time.Time { return backup.Paused(ens.State()).Time() },
 	}, ens.Logins())
 	if err != nil {

@@ -171,6 +171,7 @@ func (l *local) run(ctx context.Context, log *slog.Logger) error {
 	deps.Routes = append(deps.Routes, logRoutes(ens, identity.dial, &l.services)...)
 	deps.Metrics = masterMetrics(identity.certificate(), l.secure.site, ens)
 	deps.Routes = append(deps.Routes, l.service.debugRoute(l.master.WorkDir), descriptionRoute())
+	defer l.services.startAudit(ctx, &l.master, identity.machine, ens, &deps)()
 	stopAccessStore, err := startAccessStore(ctx, &l.master, identity.machine, ens, &deps)
 	if err != nil {
 		return errors.Join(err, ens.Close())

@@ -56,8 +56,8 @@ func newMaster(p process, name string) *service {
 	openIDFlags(s.flags, &d.sso)
 	d.uploads.add(s.flags)
 	s.flags.Path(&d.auditPath, "audit_log",
-		"File for the audit log: one line of JSON for each change that a caller makes and for each refused "+
-			"request. Without it, these lines are in the master's log.")
+		"File for the audit log: one line of JSON for each change, login and refused request that this master handles. "+
+			"Without it, these lines are in the master's log. `mezzo audit` shows the whole cluster's.")
 	s.run = d.run
 	s.check = d.check
 	return s
@@ -109,6 +109,7 @@ func (d *masterDaemon) run(ctx context.Context, log *slog.Logger) (err error) {
 	deps.Contender = ens
 	deps.Replica = ens.Server(deps.Registrar)
 	deps.State = ens.Variables(access)
+	defer d.services.startAudit(ctx, &d.cfg, identity.machine, ens, &deps)()
 	stopAccessStore, err := startAccessStore(ctx, &d.cfg, identity.machine, ens, &deps)
 	if err != nil {
 		return errors.Join(err, ens.Close())

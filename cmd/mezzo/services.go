@@ -13,6 +13,7 @@ import (
 	"mezzo/api/mezzo/sites"
 	"mezzo/backup"
 	"mezzo/backup/repository"
+	"mezzo/gateway/audit"
 	"mezzo/gateway/dailyusage"
 	"mezzo/gateway/frameworkstate"
 	"mezzo/gateway/machines"
@@ -42,6 +43,7 @@ type servicesFeature struct {
 	webhooks  *webhooks.Server        // likewise
 	states    *frameworkstate.Server  // likewise
 
+	audit        *audit.Server      // set by startAudit
 	repositories *repository.Server // set by start
 	isLocal      bool               // true in `mezzo local`; set before start
 
@@ -109,6 +111,7 @@ func (f *servicesFeature) attach(m *master.Master) {
 	f.pods.Attach(m)
 	f.machines.Master = m
 	f.states.Master = m
+	f.audit.Master = m
 	f.usage.Attach(m)
 	f.webhooks.Attach(m)
 	f.certificates.master = m

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/access/token"
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/volumes"
@@ -49,6 +50,7 @@ type Target struct {
 	Path    string // the path at the agent
 	Account string // pays for the request
 	Token   string // the caller's token for this agent; may be empty
+	Source  string // the value of token.SourceHeader for that token
 }
 
 const recordIO = "application/recordio"
@@ -84,6 +86,7 @@ func (a *Agents) Serve(w http.ResponseWriter, r *http.Request, t Target) {
 			out.Header = only(out.Header, requestHeaders...)
 			if t.Token != "" {
 				out.Header.Set("Authorization", "Bearer "+t.Token)
+				out.Header.Set(token.SourceHeader, t.Source)
 			}
 		},
 		check: disarm,

@@ -68,6 +68,8 @@ var importRules = []importRule{
 		"a machine is removed through the public API alone, with the caller's permissions"},
 	{"gateway/dailyusage", []string{"access", "access/guard", "master/core", "replog/state"},
 		"the sums of usage come from the agents, and need only the master's snapshots"},
+	{"gateway/audit", []string{"access", "access/authority", "access/channel", "access/guard", "master/core", "replog/state"},
+		"the audit trail stores what the guards report, and changes nothing else"},
 	{"gateway/frameworkstate", []string{"access", "access/guard", "replog/state"}, "the state of a framework is opaque to the cluster"},
 	{"orchestrator/webhooks", []string{"access", "access/authority", "access/guard", "replog/state"},
 		"webhooks get only alerts, so they can't send what a task has printed"},

@@ -43,6 +43,7 @@ var ownFiles = []struct {
 	{"remove walk unpack", []string{"cli", "client", "internal/bundle/pack.go"}, "they run as the user, on the user's own files"},
 	{"remove walk", []string{"internal/tasktool/unpack.go"}, "it runs as the user or in the task's container, on files that it has unpacked"},
 	{"remove unpack", []string{"api/mezzo/backup", "backup"}, "an admin restores the masters' own files"},
+	{"unpack", []string{"gateway/audit/chunk.go"}, "the leader has packed these entries itself"},
 	{"unpack", []string{"agent/volume/snapshot/kopiarepo/manifest.go"}, "kopia's manifests, in memory and with a limit"},
 	{"remove", []string{"uploads/disk.go", "network/cni/record.go", "containerizer/shim/runc.go"},
 		"flat directories that the daemon or runc has written"},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 
 	"mezzo/access"
@@ -24,6 +25,7 @@ func (h *handler) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) 
 	if err != nil {
 		return nil, err
 	}
+	done = sync.OnceFunc(done)
 	defer done()
 	scope, action := api.Scope{Team: s.Team}, audit.Do("run", "job", s.ID).In(s.Team).With("name", s.Job.Name)
 	h.intend(r, action)
@@ -35,6 +37,9 @@ func (h *handler) serveOneOffSubmission(w http.ResponseWriter, r *http.Request) 
 	}
 	job, known, err := h.Tenants.SubmitJob(r.Context(), guard.Caller(r.Context()), scope.Team, &s)
 	if err == nil && !known && !s.DryRun {
+		// The account's next submission need not wait for this one's entry.
+		done()
+		intake.EndTurn(r.Context())
 		h.deps.Guard.AuditJob(r, action.In(scope.Team))
 	}
 	return job, err

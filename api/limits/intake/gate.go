@@ -73,6 +73,9 @@ func InProcess(ctx context.Context) context.Context {
 	return context.WithValue(context.WithValue(ctx, inProcessKey{}, true), turnKey{}, (*turn)(nil))
 }
 
+// IsInProcess reports whether ctx comes from InProcess.
+func IsInProcess(ctx context.Context) bool { return ctx.Value(inProcessKey{}) != nil }
+
 func turnOf(ctx context.Context) *turn {
 	t, _ := ctx.Value(turnKey{}).(*turn)
 	return t

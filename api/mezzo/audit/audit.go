@@ -95,6 +95,8 @@ type Entry struct {
 	Account string    `json:"account"` // who did it; for a failed login, the account that was tried
 	From    string    `json:"from"`    // the client's IP address, or "local" for a machine's own socket
 	Machine string    `json:"machine"` // the master or agent that has handled the request
+	// MachineID is the ID in the certificate with which Machine has reported the entry; empty for the leader's own entries.
+	MachineID string `json:"machine_id,omitempty"`
 	Action
 	Outcome Outcome `json:"outcome"`
 	Reason  string  `json:"reason,omitempty"` // why it was denied, or has failed
@@ -112,7 +114,7 @@ const (
 // Bounded returns e with texts of limited length, in valid UTF-8.
 func (e Entry) Bounded() Entry {
 	cut := func(text string, maxBytes int) string { return strings.ToValidUTF8(readable.Cut(text, maxBytes), "?") }
-	for _, word := range []*string{&e.ID, &e.From, &e.Team, &e.Verb, &e.Kind, (*string)(&e.Outcome)} {
+	for _, word := range []*string{&e.ID, &e.MachineID, &e.From, &e.Team, &e.Verb, &e.Kind, (*string)(&e.Outcome)} {
 		*word = cut(*word, maxWordBytes)
 	}
 	for _, name := range []*string{&e.Account, &e.Machine, &e.Object} {
@@ -181,9 +183,8 @@ type Page struct {
 	Entries []Entry `json:"entries"`        // the oldest first
 	Next    string  `json:"next,omitempty"` // the parameter before for the older entries; empty if there are none
 	Gaps    []Gap   `json:"gaps,omitempty"` // entries that might have matched, but were removed
-	// Unreported lists the agents that keep their entries to themselves: those of an earlier release, and those that can't
-	// prove who they are.
-	Unreported []string `json:"unreported,omitempty"`
+	// Notes says which other entries the trail lacks, such as those of agents with an earlier release.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // Gap says that a share has lost its oldest entries to newer ones.

@@ -116,6 +116,7 @@ command: "sh -c 'echo start >>/posts/log; exec sleep 3600'"}}}`
 		c.expect(c.SpawnMezzo("services", "events", "shop"), true,
 			"(?s)shop/db: created in release 1 by "+netns.Principal+".*shop/db: rollout of release 1 begins")
 		c.expect(c.SpawnMezzo("roles", "quota", "ls"), true, "eng")
+		c.expect(c.SpawnMezzo("audit", "--limit=0"), true, "(?s)set +quota eng .*restore +backup +ok +entries_lost_since=.*resume +backup")
 		c.expect(c.SpawnMezzo("restart", "shop/worker"), false, "mezzo up")
 
 		c.Logf("a majority of the lost masters returns, while the restored one is down")

@@ -97,6 +97,9 @@ func (l *lab) checkMasters(adm user) {
 		adm.sees("mezzo variables --team shop -p shop", `\bMOTTO\b`)
 		adm.sees("mezzo team webhooks --team shop", `^chat\b`)
 	}
+	if l.since("0.5.0") {
+		adm.sees("mezzo audit --team shop --kind quota", `\bset +quota shop +ok\b.*cpus:12\b`)
+	}
 }
 
 // checkShop waits until the project runs again, and looks into its tasks.

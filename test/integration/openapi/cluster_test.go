@@ -40,7 +40,7 @@ import (
 // They are no API for clients.
 var betweenMachines = []string{
 	"/repositories", "/volumes/inventory", "/volumes/steps", "/daily-usage/batch", "/ingress", "/ingress/visit",
-	"/join", "/renew", "/trust", "/access/",
+	"/join", "/renew", "/trust", "/access/", "/audit-report",
 }
 
 // onlyRefused are the operations whose success needs more than one process on the loopback interface.
@@ -64,6 +64,7 @@ func TestAnswers(t *testing.T) {
 	c.useAgent(task)
 	c.succeed("GET /framework-state")
 	c.expect(http.StatusOK, "PUT /framework-state", `{"version": 0, "value": {"tasks": []}}`)
+	c.succeed("GET /audit")
 	c.succeed("GET /daily-usage")
 	c.succeed("GET /daily-usage?format=csv")
 	c.succeed("GET /machines/removal?machine=" + task.Agent)

@@ -52,6 +52,8 @@ func TestSingleSignOn(t *testing.T) {
 	ann.Fails(t, "locked out", "ps")
 	ann.Fails(t, "locked out", "login", caFlag, "--sso")
 	root.Succeeds(t, "may log in again", "user", "unlock", "ann@example.org")
+	root.Succeeds(t, "method=sso", "audit", "--user=ann@example.org", "--verb=login", "--outcome=ok")
+	root.Succeeds(t, "is in no group", "audit", "--verb=login", "--outcome=failed")
 	ann.Fails(t, "mezzo login", "ps")
 	ann.Succeeds(t, "logged in as ann@example.org", "login", caFlag, "--sso")
 	ann.Succeeds(t, "", "ps")

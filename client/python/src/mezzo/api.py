@@ -152,6 +152,45 @@ class AccountsUsers(TypedDict):
     users: NotRequired[list[AccountsUser] | None]
 
 
+AuditClass: TypeAlias = 'Literal["changes", "jobs", "logins", "agent calls", "frequent", "refusals", "failed logins"]'
+
+
+AuditEntry = TypedDict("AuditEntry", {
+    "account": "str",
+    "details": "NotRequired[dict[str, str]]",
+    "from": "str",
+    "id": "str",
+    "kind": "str",
+    "machine": "str",
+    "machine_id": "NotRequired[str]",
+    "object": "str",
+    "outcome": "AuditOutcome",
+    "reason": "NotRequired[str]",
+    "team": "str",
+    "time": "str",
+    "verb": "str"
+})
+
+
+AuditGap = TypedDict("AuditGap", {
+    "class": "AuditClass",
+    "owner": "str",
+    "until": "str"
+})
+
+
+AuditOutcome: TypeAlias = 'Literal["ok", "allowed", "denied", "failed"]'
+
+
+class AuditPage(TypedDict):
+    """Page is the answer of Path: the newest entries that match a query."""
+
+    entries: NotRequired[list[AuditEntry] | None]
+    gaps: NotRequired[list[AuditGap]]
+    next: NotRequired[str]
+    notes: NotRequired[list[str]]
+
+
 class BackupAccount(TypedDict):
     """Account is an account that a restore has brought back, and on which no admin has decided yet."""
 

@@ -33,6 +33,11 @@ class Operations:
         request = Request("POST", "/acls/test", body=body)
         return cast('api.AccountsAnswer', self.transport.json(request))
 
+    def get_audit(self, *, for_team: str | None = None, account: str | None = None, verb: str | None = None, kind: str | None = None, object: str | None = None, outcome: Literal["ok", "allowed", "denied", "failed"] | None = None, since: str | None = None, before: str | None = None, limit: int | None = None) -> api.AuditPage:
+        """List the newest entries of the audit trail."""
+        request = Request("GET", "/audit", query={"for_team": for_team, "account": account, "verb": verb, "kind": kind, "object": object, "outcome": outcome, "since": since, "before": before, "limit": limit})
+        return cast('api.AuditPage', self.transport.json(request))
+
     def take_unencrypted_backup(self) -> bytes:
         """Download a backup, with all keys and secrets in clear text."""
         request = Request("POST", "/backup")

@@ -1,0 +1,15 @@
+package client
+
+import (
+	"context"
+	"net/url"
+
+	"mezzo/api/mezzo/audit"
+)
+
+// Audit returns the newest entries of the audit trail that match a query, whose parameters are those of audit.Path.
+func (c *Client) Audit(ctx context.Context, query url.Values) (*audit.Page, error) {
+	page := &audit.Page{}
+	err := c.Do(ctx, Request{Path: audit.Path, Query: query}, page)
+	return page, err
+}
