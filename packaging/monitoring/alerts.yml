@@ -23,13 +23,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Component {{ $labels.component }} of master {{ $labels.instance }} has failed."
-          description: "It restarts by itself. `mezzo services --all` shows whether teams are affected. Report the stack from the master's log, and see docs/operation/suspend.md."
+          description: "It restarts by itself. `mezzo admin replog status` shows whether that master leads. Report the stack from the master's log, and see docs/operation/suspend.md."
       - alert: MezzoTeamSuspended
         expr: mezzo_suspended_teams > 0
         labels: {severity: warning}
         annotations:
           summary: "Master {{ $labels.instance }} suspends the scheduler of a team."
-          description: "No task of that team is replaced. `mezzo services --all` names the team. Remove --suspend_teams when the cause is gone."
+          description: "No task of that team is replaced. When the cause is gone, remove --suspend_teams from each master that `mezzo admin replog status` lists."
       - alert: MezzoLeaderChangesOften
         expr: sum(changes(mezzo_master_elected[30m])) > 6
         labels: {severity: warning}

@@ -446,14 +446,14 @@ tests:
           - exp_labels: {instance: "m1", component: "services", severity: "critical"}
             exp_annotations:
               summary: "Component services of master m1 has failed."
-              description: "It restarts by itself. `mezzo services --all` shows whether teams are affected. Report the stack from the master's log, and see docs/operation/suspend.md."
+              description: "It restarts by itself. `mezzo admin replog status` shows whether that master leads. Report the stack from the master's log, and see docs/operation/suspend.md."
       - alertname: MezzoTeamSuspended
         eval_time: 6m
         exp_alerts:
           - exp_labels: {instance: "m1", severity: "warning"}
             exp_annotations:
               summary: "Master m1 suspends the scheduler of a team."
-              description: "No task of that team is replaced. `mezzo services --all` names the team. Remove --suspend_teams when the cause is gone."
+              description: "No task of that team is replaced. When the cause is gone, remove --suspend_teams from each master that `mezzo admin replog status` lists."
   # A cluster with a leader is fine, also after one failover.
   - interval: 1m
     input_series:

@@ -70,8 +70,8 @@ func ServiceState(s *services.Service) string {
 
 // messageOf returns the message of a service. For one that is down or overdue it has a cause and a command.
 func messageOf(s *services.Service) string {
-	if s.Overdue != nil {
-		return s.Message + "; " + s.Overdue.Next
+	if o := s.Overdue; o != nil {
+		return cmp.Or(s.Message, o.Cause) + "; " + o.Next
 	}
 	o := s.Outage
 	if o == nil || strings.Contains(s.Message, o.Next) {
