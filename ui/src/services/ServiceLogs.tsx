@@ -44,11 +44,12 @@ function ReplicaLogs({ subject }: { subject: Subject }) {
 }
 
 /**
- * useFormerTasks returns the last task of each replica that a service has had, if the service itself lists none, as after it was scaled
- * to 0. The result is null while that is loading, and undefined if the service has tasks.
+ * useFormerTasks returns the last task of each replica that a service has had, after the service was stopped or scaled to 0.
+ * The result is null while that is loading, and undefined if the service lists its tasks itself.
  */
 function useFormerTasks({ scope, project, service }: Subject): Replica[] | null | undefined {
-  const wanted = !service.tasks?.length;
+  // A stopped service may still list an earlier failure, but not the tasks that were stopped.
+  const wanted = (service.tasks ?? []).every((task) => service.desired === 0 && hasEnded(task.state));
   const query = { ...scope, framework: project.framework_id, state: "ended", sort: "-ended", archive: true, limit: 100 };
   const { data, error } = useLive<List<Task>>(wanted ? "views/tasks" : undefined, query);
   if (!wanted || (error && !data)) return undefined;

@@ -65,6 +65,7 @@ test("replicas that end together are no crash loop, and keep their log when they
   await visit(page, `services/bob/${project}/web/logs`);
   await expect(page.getByRole("main")).toContainText("No replica runs");
   for (const slot of [1, 2, 3, 4]) await expect(page.getByRole("log").first()).toContainText(`web.${slot} last words`);
+  expect(await mezzo("bob", "logs", `${project}/web`)).toContain("last words");
   await down(project);
 });
 
