@@ -105,6 +105,10 @@ func (l *logPrinter) printServices(
 			if found, err = l.replicasSince(ctx, s, since); err != nil {
 				return err
 			}
+		} else if len(found) == 0 && !previous && !follow {
+			if found, err = l.formerReplicas(ctx, s); err != nil {
+				return err
+			}
 		}
 		list = append(list, slices.DeleteFunc(found, func(r resolve.Replica) bool {
 			return slices.ContainsFunc(list, func(other resolve.Replica) bool { return other.ID == r.ID })
