@@ -123,6 +123,10 @@ const (
 	ManageServices Action = "manage_services" // this includes using the team's secrets, uploads and volumes
 )
 
+// ScrapeMetrics allows a caller to request the port and the path at which a service declares metrics. Its objects are teams.
+// Mesos has no such action.
+const ScrapeMetrics Action = "scrape_metrics"
+
 // The objects of UseHost: the kinds of host access that a task can request. Package grant describes them.
 const (
 	HostRoot         = grant.Root
@@ -217,6 +221,7 @@ var kinds = map[Action]kind{
 
 	ViewServices:   {field: "teams", private: true},
 	ManageServices: {field: "teams", private: true},
+	ScrapeMetrics:  {field: "teams"},
 
 	PutSecrets:    {field: "secrets", hierarchical: true, private: true},
 	ViewSecrets:   {field: "secrets", hierarchical: true, private: true},

@@ -76,7 +76,7 @@ var (
 		AttachContainersInput: ownObjects, AttachContainersOutput: ownObjects,
 		PutSecrets: ownObjects, ViewSecrets: ownObjects, RemoveSecrets: ownObjects, UseSecrets: ownObjects,
 		PutUploads: ownObjects, ViewUploads: ownObjects, UseUploads: ownObjects, RemoveUploads: ownObjects,
-		ViewServices: ownObjects, ManageServices: ownObjects,
+		ViewServices: ownObjects, ManageServices: ownObjects, ScrapeMetrics: ownObjects,
 	}
 	// A framework has memberGrants too. It owns the resources that it was offered, and the reservations that it created.
 	frameworkGrants = map[Action]scope{

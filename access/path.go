@@ -136,6 +136,7 @@ var AgentPaths = map[string]Path{
 	"/task/file":      {Area: Read},
 	"/task/archive":   {Area: Read},
 	"/task/results":   {Area: Read},
+	"/task/metrics":   {Area: Read},  // the handler requires ScrapeMetrics for the replica's team
 	"/task/stream":    {Area: Read},  // input is authorized like ATTACH_CONTAINER_INPUT
 	"/task/exec":      {Area: Write}, // authorized like a session; see AgentCall
 	"/task/terminal":  {Area: Write}, // authorized like a session with input; see AgentCall

@@ -17,6 +17,7 @@ var plainActions = map[Action]string{
 	AccessSandboxes: "read the output and files of this task", AttachContainersOutput: "read the output of this task",
 	LaunchNestedSessionsAsUser: "run commands as this user", LaunchNestedSessionsUnderParent: "run commands in this task",
 	AttachContainersInput: "send input to this task",
+	ScrapeMetrics:         "scrape the services",
 	ManageAccess:          "manage accounts, teams and rules",
 }
 

@@ -78,7 +78,7 @@ func ParseRules(text []byte) (*Rules, error) {
 
 // strictActions lists the actions for which a file must not name an object that can never match. Mesos has none of them, so
 // its files stay valid.
-var strictActions = []Action{UseHost, PublishPorts, PublishHosts, ReachAddresses, ViewServices, ManageServices}
+var strictActions = []Action{UseHost, PublishPorts, PublishHosts, ReachAddresses, ViewServices, ManageServices, ScrapeMetrics}
 
 func parseRules(text []byte) (*Rules, error) {
 	if len(text) > MaxRulesBytes {

@@ -338,7 +338,7 @@ func (a *Agent) assemble(ctx context.Context, d Deps) error {
 	a.server = httpapi.New(httpapi.Config{
 		Snapshot: a.loop.snapshot, Core: a.loop, Executors: a.loop.executors, Processes: d.Containers, Guard: apiGuard,
 		Log: d.Log.With("component", "http"), LogLevel: d.LogLevel, LogFile: d.LogFile, Conditions: a.loop.conditions.current,
-		Pulse: &a.loop.pulse, Followers: &a.loop.followers,
+		Pulse: &a.loop.pulse, Followers: &a.loop.followers, ServiceTasks: a.loop.serviceTasks, DialTask: a.loop.checks.dialTask,
 		WorkDir: a.cfg.WorkDir, Endpoint: endpoint, Flags: d.Flags, Version: d.Version, Images: d.Images, Projects: d.Projects,
 		Network: d.Network, Debug: d.Debug, History: a.loop.records.find, Blobs: blobServer(a.loop.disk, d, apiGuard),
 		ViewOf: a.loop.viewOf, FindTokens: a.cfg.Guard.Login.Executors, Metrics: d.Metrics, Results: a.loop.records.results,

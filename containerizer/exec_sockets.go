@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 
 	"mezzo/api/mesos/ids"
 )
@@ -47,4 +48,15 @@ func socketsOf(pid uint32) (inodes []uint32) {
 		}
 	}
 	return inodes
+}
+
+// HasSockets reports whether each of these sockets is open in a process or in one of its descendants. It has the bounds of ExecSockets.
+func HasSockets(pid uint32, inodes []uint32) bool {
+	missing, pids := slices.Clone(inodes), []uint32{pid}
+	for i := 0; i < min(len(pids), maxExecProcesses) && len(missing) > 0; i++ {
+		open := socketsOf(pids[i])
+		missing = slices.DeleteFunc(missing, func(inode uint32) bool { return slices.Contains(open, inode) })
+		pids = append(pids, children(pids[i])...)
+	}
+	return len(missing) == 0
 }

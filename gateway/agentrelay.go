@@ -47,6 +47,7 @@ var relayedPaths = map[string][]access.Action{
 	web.StreamPath: readsSandboxes, // its key shows that the caller has chosen the task's command
 
 	backup.VolumePath: copiesVolumes,
+	web.MetricsPath:   {access.ScrapeMetrics},
 }
 
 // isDebug reports whether a path of an agent is below /debug. The master relays these too.

@@ -129,6 +129,7 @@ func (s *Scheduler) Attach(m Master) {
 	s.cluster = cluster.NewClient(m, m.Guard(), s.deps.Agents)
 	s.server = httpapi.New(httpapi.Deps{
 		Guard: m.Guard(), Budget: s.budget, Cluster: s.cluster, Roles: s.cfg.Roles, Leader: s.deps.Ensemble.Leader, MasterTLS: s.deps.MasterTLS,
+		Masters: s.deps.Ensemble.Masters, Master: m,
 	})
 	m.Guard().Attach(s)
 }

@@ -51,7 +51,8 @@ const masters = "(masters)"
 // accounts holds what the callers of one Server use. It is safe for concurrent use.
 type accounts struct {
 	requests, logs, callMemory, unsent *ledger.Shared
-	reads, archives                    *lanes.Lanes // by account
+	scrapes                            *ledger.Shared // by account and replica
+	reads, archives                    *lanes.Lanes   // by account
 
 	mu         sync.Mutex
 	principals *recent.Map[ids.ContainerID, string] // caches the principals of containers, which never change
@@ -64,7 +65,7 @@ func newAccounts(isOpen bool) *accounts {
 		return ledger.NewShared(l)
 	}
 	return &accounts{
-		requests: share(requestLimit), logs: share(logLimit), callMemory: share(callMemoryLimit),
+		requests: share(requestLimit), logs: share(logLimit), scrapes: share(scrapeLimit), callMemory: share(callMemoryLimit),
 		unsent: share(unsentLimit), reads: lanes.New(maxReads), archives: lanes.New(maxArchives),
 		principals: recent.NewMap[ids.ContainerID, string](4096),
 	}

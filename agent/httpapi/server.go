@@ -19,6 +19,7 @@ import (
 	"mezzo/agent/qos/disk"
 	"mezzo/agent/sandbox/follow"
 	"mezzo/agent/sandbox/results"
+	"mezzo/agent/scrape"
 	"mezzo/agent/volume"
 	"mezzo/agent/volume/operation"
 	"mezzo/api/limits/intake"
@@ -53,6 +54,9 @@ type Config struct {
 	Snapshot func(context.Context) (*Snapshot, error) // returns the agent's current state
 	// ViewOf returns the part of that state with one container's task or executor, however large the rest is.
 	ViewOf func(context.Context, ids.ContainerID) (*core.View, error)
+	// ServiceTasks is as in package core, and DialTask connects to the ports of one of those tasks.
+	ServiceTasks func(ctx context.Context, principal, project, service string) ([]core.Task, error)
+	DialTask     func(core.Task) scrape.Dial
 	// Followers wakes the readers of output. The agent tells it when a container has ended. If it is nil, New creates one.
 	Followers *follow.Hub
 
@@ -185,6 +189,7 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		web.ResultsPath:       s.handler(s.taskResults),
 		web.TerminalPath:      s.taskTerminal,
 		web.StreamPath:        s.handler(s.taskStream),
+		web.MetricsPath:       s.handler(s.taskMetrics),
 		web.ExecPath:          s.taskExec,
 		"/debug":              s.debug,
 		backup.VolumePath:     s.volumeArchive,

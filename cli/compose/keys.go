@@ -35,7 +35,8 @@ var serviceRules = []rule{
 		"as in Docker, except that `init` is true by default"},
 	{"environment env_file env_file.path env_file.required env_file.format", Honoured,
 		"values from variables and env files travel as secrets"},
-	{"labels label_file annotations deploy.labels", Honoured, "`deploy.labels` describe the service; changing the others replaces its tasks"},
+	{"labels label_file annotations deploy.labels", Honoured,
+		"`deploy.labels` describe the service; changing the others, or any `prometheus.io/` label, replaces its tasks"},
 	{"extends profiles", Honoured, "resolved on your machine"},
 	{"healthcheck healthcheck.test healthcheck.disable healthcheck.interval healthcheck.timeout healthcheck.retries " +
 		"healthcheck.start_period healthcheck.start_interval", Honoured,

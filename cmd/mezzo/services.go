@@ -94,6 +94,9 @@ func (f *servicesFeature) start(cfg *master.Config, u *uploadsFeature, m *enroll
 	for _, path := range orchestrator.FollowerPaths() {
 		d.Routes = append(d.Routes, httpapi.Route{Path: path, Access: access.Path{Area: access.Read}, OnFollowers: true, Handler: s})
 	}
+	d.Routes = append(d.Routes, // The handlers check scrape_metrics.
+		httpapi.Route{Path: api.ScrapeTargetsPath, Access: access.Path{Area: access.Read}, Forwarded: true, Handler: s},
+		httpapi.Route{Path: api.ScrapePath, Access: access.Path{Area: access.Read}, Forwarded: true, Bounded: true, Handler: s})
 	d.Components = append(d.Components, master.Component{Name: "services", Run: s.Run})
 	d.Metrics = withComponentMetrics(d.Metrics, d.Supervisor, f.cfg.Suspended)
 	addClock(ens, d)

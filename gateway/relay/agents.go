@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -58,7 +59,7 @@ const recordIO = "application/recordio"
 // requestHeaders are passed to the agent. The caller's own credentials are not among them.
 var requestHeaders = []string{
 	"Accept", "Content-Type", "Message-Accept", "Message-Content-Type", "Range", "Te",
-	"Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version", web.StreamKeyHeader,
+	"Connection", "Upgrade", "Sec-Websocket-Key", "Sec-Websocket-Version", web.StreamKeyHeader, web.ScrapeTimeoutHeader,
 }
 
 // Serve relays r to an agent.
@@ -141,7 +142,9 @@ func disarm(resp *http.Response) error {
 	case resp.StatusCode == http.StatusUnauthorized: // the caller's login at the master is fine
 		resp.StatusCode = http.StatusForbidden
 	}
-	switch kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")); {
+	switch kind, parameters, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")); {
+	case slices.Contains(web.MetricsTypes, kind): // the parameters name the version of the format
+		header.Set("Content-Type", cmp.Or(mime.FormatMediaType(kind, parameters), kind))
 	case slices.Contains(dataTypes, kind):
 		header.Set("Content-Type", kind)
 	case kind == "text/plain":

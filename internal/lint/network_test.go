@@ -30,6 +30,7 @@ var ownNetworking = []string{
 	"network",         // its trial must dial and listen on the thread that has entered a namespace
 	"network/relay",   // it sets an option on its sockets before they connect
 	"agent/probe",     // it must dial on the thread that has entered the task's network namespace
+	"agent/scrape",    // likewise
 }
 
 // TestNetworkPolicy checks that all connections come from package liveness, because the defaults of

@@ -95,7 +95,7 @@ func forwardToPort(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this session forwards only the ports "+only, http.StatusForbidden)
 		return
 	}
-	conn, err := dialOwnPort(r.Context(), port)
+	conn, err := DialOwnPort(r.Context(), liveness.Dial, port)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return
@@ -136,8 +136,8 @@ func resetOnClose(conn *net.TCPConn, reset bool) {
 	_ = conn.SetLinger(seconds) // it fails only if conn is closed
 }
 
-// dialOwnPort connects to a port in this network namespace. Some servers listen only on IPv6, or only on the task's own address.
-func dialOwnPort(ctx context.Context, port string) (*net.TCPConn, error) {
+// DialOwnPort connects to a port in this network namespace. Some servers listen only on IPv6, or only on the task's own address.
+func DialOwnPort(ctx context.Context, dial liveness.DialFunc, port string) (*net.TCPConn, error) {
 	hosts := []string{"127.0.0.1", "::1"}
 	addrs, _ := net.InterfaceAddrs() // loopback is enough for most
 	for _, a := range addrs {
@@ -146,7 +146,7 @@ func dialOwnPort(ctx context.Context, port string) (*net.TCPConn, error) {
 		}
 	}
 	for i, host := range hosts {
-		conn, err := liveness.Dial(ctx, "tcp", net.JoinHostPort(host, port))
+		conn, err := dial(ctx, "tcp", net.JoinHostPort(host, port))
 		if err == nil {
 			return conn.(*net.TCPConn), nil
 		}

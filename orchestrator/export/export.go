@@ -28,20 +28,6 @@ func (s Service) labels() map[string]string {
 	return all
 }
 
-// defaultPort returns the lowest TCP port in the container that the service publishes, or else 80.
-func (s Service) defaultPort() string {
-	lowest := 0
-	for _, p := range s.Spec.Task.Ports {
-		if !p.UDP && (lowest == 0 || p.Target < lowest) {
-			lowest = p.Target
-		}
-	}
-	if lowest == 0 {
-		return "80"
-	}
-	return strconv.Itoa(lowest)
-}
-
 // maxRepeatedBytes limits the text of labels that an answer repeats for each task.
 const maxRepeatedBytes = 256
 
@@ -62,12 +48,9 @@ type Targets struct {
 func Prometheus(services []Service) []Targets {
 	all := []Targets{}
 	for _, s := range services {
-		labels := s.labels()
-		scrape, port := labels["prometheus.io/scrape"], labels["prometheus.io/port"]
-		if port == "" && scrape == "true" {
-			port = s.defaultPort()
-		}
-		if scrape == "false" || !isPort(port) || len(labels["prometheus.io/path"])+len(labels["prometheus.io/scheme"]) > maxRepeatedBytes {
+		labels := s.Spec.TaskLabels()
+		port := labels["prometheus.io/port"]
+		if !s.Spec.HasMetrics() || !isPort(port) || len(labels["prometheus.io/path"])+len(labels["prometheus.io/scheme"]) > maxRepeatedBytes {
 			continue
 		}
 		for _, t := range s.Tasks {

@@ -75,7 +75,7 @@ func (s Service) traefik(byName bool) Object {
 		backends, _ := sections.(Object)["services"].(Object)
 		for _, backend := range backends {
 			if balancer, ok := backend.(Object)["loadbalancer"].(Object); ok {
-				addServers(balancer, protocol, hosts, cmp.Or(labels["traefik.port"], s.defaultPort()))
+				addServers(balancer, protocol, hosts, cmp.Or(labels["traefik.port"], s.Spec.Task.DefaultPort()))
 			}
 		}
 	}

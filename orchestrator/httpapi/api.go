@@ -115,6 +115,10 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodGet, (*handler).serveTraefik}, true
 	case api.PrometheusPath:
 		return endpoint{http.MethodGet, (*handler).servePrometheus}, true
+	case api.ScrapeTargetsPath:
+		return endpoint{http.MethodGet, (*handler).serveScrapeTargets}, true
+	case api.ScrapePath:
+		return endpoint{http.MethodGet, (*handler).serveScrape}, true
 	case api.MetricsPath:
 		return endpoint{http.MethodGet, (*handler).serveMetrics}, true
 	}

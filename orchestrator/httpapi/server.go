@@ -39,6 +39,10 @@ type Deps struct {
 	Roles   []string // the master's --roles; empty: all
 	// Leader returns the address of the leading master, or "" if it is unknown.
 	Leader func() string
+	// Masters returns the addresses of all masters.
+	Masters func() []string
+	// Master is the whole API of this master, whose relay takes scrapes to the agents.
+	Master http.Handler
 	// MasterTLS is for calls to the leader. It is nil without certificates.
 	MasterTLS *tls.Config
 }
@@ -70,11 +74,12 @@ type Server struct {
 	deps    Deps
 	bodies  *lanes.Lanes // limits the requests of each account that are in memory
 	masters *http.Client // calls the leader for a client that follows no redirects
+	scrapes scrapeTurns
 }
 
 // New returns a Server.
 func New(d Deps) *Server {
-	return &Server{deps: d, bodies: lanes.New(maxBodiesInMemory), masters: cluster.MasterClient(d.MasterTLS)}
+	return &Server{deps: d, bodies: lanes.New(maxBodiesInMemory), masters: cluster.MasterClient(d.MasterTLS), scrapes: newScrapeTurns()}
 }
 
 // handler serves one request on the leader.

@@ -30,7 +30,7 @@ import (
 const (
 	LabelProject = request.LabelProject
 	LabelVersion = "mezzo.version"
-	LabelSlot    = "mezzo.slot"
+	LabelSlot    = ownlabels.Slot
 	LabelRun     = ownlabels.Run
 	// Masters that were restored from a backup recognize a version by these two.
 	LabelSpec   = "mezzo.spec"   // the result of spec.Service.Hash
@@ -215,7 +215,7 @@ func (l *Launch) labels() *v1.Labels {
 			add(ownlabels.File, f.Access.String()+":"+f.Target)
 		}
 	}
-	for _, more := range []map[string]string{l.Labels, l.Service.Task.Labels} {
+	for _, more := range []map[string]string{l.Labels, l.Service.TaskLabels()} {
 		for _, key := range sorted.Keys(more) {
 			add(key, more[key])
 		}

@@ -21,3 +21,21 @@ scrape_configs:
     metrics_path: /services/metrics
     params: {team: ["*"], mezzo_key: [none], followers: [empty]} # only the leader has series, and no master redirects
     static_configs: *masters
+  # The metrics of all teams' services. docs/operation/scraping.md explains this job, and the permission that it needs.
+  - job_name: mezzo-replicas
+    scheme: https
+    basic_auth: *login
+    tls_config: *tls
+    http_sd_configs: # if Prometheus can't reach the agents, add ?via=leader to each URL
+      - {url: "https://h1:5050/services/scrape-targets", basic_auth: *login, tls_config: *tls, refresh_interval: 15s}
+      - {url: "https://h2:5050/services/scrape-targets", basic_auth: *login, tls_config: *tls, refresh_interval: 15s}
+      - {url: "https://h3:5050/services/scrape-targets", basic_auth: *login, tls_config: *tls, refresh_interval: 15s}
+    # Tenants write these answers. They must not choose their labels or times, nor pose as the cluster or as Prometheus.
+    honor_labels: false
+    honor_timestamps: false
+    follow_redirects: false
+    sample_limit: 100000
+    metric_relabel_configs:
+      - source_labels: [__name__]
+        regex: mezzo_.*|up|ALERTS.*|scrape_(duration_seconds|samples_.*|series_added)
+        action: drop

@@ -73,6 +73,9 @@ func Value(l *v1.Labels, key string) string {
 // Project is a label of the tasks of a service or job. Their name is "PROJECT/SERVICE".
 const Project = "mezzo.project"
 
+// Slot is a label of a task with the label Project. Its value is the number of the replica.
+const Slot = "mezzo.slot"
+
 // DependsOn is a label of a task with the label Project. Its value has the names of the services of that project that the task needs,
 // also through others, with commas between them. At a shutdown of the machine, their tasks there stop after this one.
 const DependsOn = "mezzo.depends_on"

@@ -93,6 +93,9 @@ var operations = map[string][]operation{
 		{"export_traefik", "GET /services/traefik", "Get the configuration for Traefik's HTTP provider", "Scope servers", "",
 			"map[string]any", 0},
 		{"export_prometheus", "GET /services/prometheus", "Get the targets for Prometheus's http_sd", "Scope", "", "[]export.Targets", 0},
+		{"list_scrape_targets", "GET /services/scrape-targets", "List the replicas that Prometheus can scrape through agents or masters",
+			"team scrape.via", "", "[]export.Targets", 0},
+		{"scrape_replica", "GET /services/scrape", "Get the metrics of a replica, wherever it runs", ofReplica, "", "text/plain", 0},
 		{"export_metrics", "GET /services/metrics", "Get the state of services as metrics for Prometheus", "Scope", "", "text/plain", 0},
 	},
 	"views": {
@@ -195,6 +198,7 @@ var operations = map[string][]operation{
 			"application/octet-stream", atAgent | relayed},
 		{"get_results", "GET /task/results", "Download complete results of a job's task as a tar archive", ofTask + "path results.check", "",
 			"application/octet-stream", atAgent | relayed},
+		{"get_replica_metrics", "GET /task/metrics", "Get the metrics of a replica on this agent", ofReplica, "", "text/plain", atAgent | relayed},
 		{"open_terminal", "GET /task/terminal", "Run a program with a terminal in a task, over a WebSocket: see docs/reference/api.md",
 			ofTask + "command columns rows", "", "", atAgent | relayed | webSocket},
 		{"open_stream", "GET /task/stream", "Exchange a task's stdin, stdout and stderr, over a WebSocket: see docs/reference/api.md",
@@ -217,8 +221,9 @@ var operations = map[string][]operation{
 }
 
 const (
-	ofTask   = "framework! task! "
-	ofVolume = "volume.name! volume.role! volume.principal kind "
+	ofReplica = "team! project! service! replica!"
+	ofTask    = "framework! task! "
+	ofVolume  = "volume.name! volume.role! volume.principal kind "
 )
 
 // parameter describes a parameter of the query or the path. Its type is as in a form of a body, or lists its values.
@@ -241,6 +246,8 @@ var parameters = map[string]parameter{
 	"usage.for_team": {"string", "only this team; by default all that the caller may see"},
 	"usage.format":   {"json | csv", "the format of the answer; the default is json"},
 
+	"replica":    {"int", "the number of a replica"},
+	"scrape.via": {"string", "leader, or the HOST:PORT of a master, to scrape through it; by default targets are at their agents"},
 	"slot":       {"int", "only the tasks of the replica with this number"},
 	"max_tasks":  {"int", "at most this many tasks of each service; ready ones are preferred, and then running ones"},
 	"against":    {"uint64", "the version to compare each one with; the default is the one that had last worked before it"},

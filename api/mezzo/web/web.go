@@ -18,8 +18,9 @@
 //	GET    /relay/AGENT/task/stream   → a WebSocket with the stdin, stdout and stderr of a task that has a stream
 //	POST   /relay/AGENT/task/exec     starts a command that has such a stream
 //	GET    /relay/AGENT/task/exec     → a WebSocket with that command's stream
+//	GET    /relay/AGENT/task/metrics  → the metrics of a replica, which the parameters of a services.ReplicaName name
 //
-// The paths below /task are the agent's own. Except for /task/exec, they name a task with the parameters framework and task.
+// The paths below /task are the agent's own. Except for the last two, they name a task with the parameters framework and task.
 package web
 
 // Paths of the master.
@@ -40,10 +41,17 @@ const (
 	TerminalPath = "/task/terminal"
 	StreamPath   = "/task/stream"
 	ExecPath     = "/task/exec"
+	MetricsPath  = "/task/metrics"
 
 	ContainerFilesPath = "/task/container/files"
 	ContainerFilePath  = "/task/container/file"
 )
+
+// ScrapeTimeoutHeader tells a task how many seconds Prometheus waits for its metrics.
+const ScrapeTimeoutHeader = "X-Prometheus-Scrape-Timeout-Seconds"
+
+// MetricsTypes are the media types in which MetricsPath answers, besides text/plain. No browser renders or runs them.
+var MetricsTypes = []string{"application/openmetrics-text", "application/vnd.google.protobuf"}
 
 const (
 	// KeyHeader has Session.Key, or NoKey. A master forwards requests with it to the leader, and never

@@ -65,11 +65,12 @@ func (p *prober) useServices(victim known) {
 		p.send(path, http.MethodGet, p.cluster.Master, path+"?agent="+victim["agent_id"], http.Header{}, nil)
 	}
 	for _, team := range []string{"", api.AllTeams, victim["team"]} {
-		named := url.Values{"team": {team}, "project": {victim["project"]}, "service": {victim["service"]}}
+		named := url.Values{"team": {team}, "project": {victim["project"]}, "service": {victim["service"]}, "replica": {"1"}}
 		for _, query := range []string{"?team=" + team, "?" + named.Encode()} {
 			for _, path := range []string{
 				api.Path, api.VersionsPath, api.RunsPath, api.VolumesPath, api.TraefikPath, api.PrometheusPath, api.MetricsPath,
 				api.TransfersPath, api.ReleasesPath, api.FailuresPath, api.CommandsPath, api.OneOffQueuesPath,
+				api.ScrapeTargetsPath, api.ScrapePath,
 				api.SnapshotsPath, api.OneOffHistoryPath, api.OversizedPath, sites.Path, sites.LogPath,
 			} {
 				p.send(path, http.MethodGet, p.cluster.Master, path+query, http.Header{}, nil)

@@ -45,7 +45,9 @@ func TestRules(t *testing.T) {
 			t.Errorf("%s has no test, or is not in docs/operation/monitoring.md", match[1])
 		}
 	}
-	if _, config, _ := strings.Cut(read(t, shipped+"prometheus.yml"), "\n"); !strings.Contains(page, config) {
+	_, config, _ := strings.Cut(read(t, shipped+"prometheus.yml"), "\n")
+	config, _, _ = strings.Cut(config, "  # The metrics of all teams' services.") // that job has its own page
+	if !strings.Contains(page, config) {
 		t.Error("docs/operation/monitoring.md does not show prometheus.yml")
 	}
 }

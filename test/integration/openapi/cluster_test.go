@@ -135,14 +135,16 @@ func (c *checker) awaitTask(query string) views.Task {
 
 // useServices deploys a service that runs, one that waits, and a job that fails. It returns the task that runs.
 func (c *checker) useServices(cluster *native.Cluster) views.Task {
+	port := testenv.FreePort()
 	shop := func(cpus int) string {
 		return fmt.Sprintf(`{"project": {"name": "shop", "volumes": [{"name": "shop_data"}], "services": [
-			{"name": "web", "replicas": 1, "labels": {"prometheus.io/port": "80", "traefik.enable": "true"}, "task": {
-				"image": {"name": %[1]q}, "network_mode": "host", "command": ["sh", "-c", "echo hello; exec sleep 1000"], "stop_grace": "1s",
+			{"name": "web", "replicas": 1, "labels": {"prometheus.io/port": "%[3]s", "traefik.enable": "true"}, "task": {
+				"image": {"name": %[1]q}, "network_mode": "host", "stop_grace": "1s",
+				"command": ["sh", "-c", "echo hello; echo a 1 >/tmp/metrics; exec httpd -f -h /tmp -p 127.0.0.1:%[3]s"],
 				"mounts": [{"kind": "volume", "source": "shop_data", "target": "/data"}]}},
 			{"name": "huge", "replicas": 1, "task": {"image": {"name": %[1]q}, "network_mode": "none", "size": {"cpu_milli": %[2]d000}}},
 			{"name": "once", "replicas": 1, "job": {}, "task": {"image": {"name": %[1]q}, "network_mode": "none", "command": ["false"]}}]}}`,
-			cluster.Image, cpus)
+			cluster.Image, cpus, port)
 	}
 	testenv.Until(c.t, "the services answer", func() bool {
 		status, _ := c.send("POST /services/plan", shop(100))
@@ -161,6 +163,12 @@ func (c *checker) useServices(cluster *native.Cluster) views.Task {
 	for _, path := range []string{"", "/runs", "/failures", "/volumes", "/events", "/traefik", "/prometheus", "/metrics"} {
 		c.succeed("GET /services" + path + "?project=shop")
 	}
+	const replica = "?team=default&project=shop&service=web&replica=1"
+	testenv.Until(c.t, "the replica serves metrics", func() bool {
+		status, _ := c.send("GET /services/scrape"+replica, "")
+		return status == http.StatusOK
+	})
+	c.succeed("GET /services/scrape-targets", "GET /task/metrics"+replica, "GET /relay/"+task.Agent+"/task/metrics"+replica)
 	c.succeed("GET /services/drain?grace=30s&agent=" + task.Agent)
 	c.succeed("GET /services/drain/progress?agent=" + task.Agent)
 	c.expect(http.StatusOK, "POST /services/transfers/start", `{"kind": "recover", "agent": "none", "dry_run": true}`)

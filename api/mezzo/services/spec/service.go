@@ -34,7 +34,8 @@ type Service struct {
 	AtMostOnce *bool `json:"at_most_once,omitempty"`
 	// DependsOn orders the first start and updates, but not recovery. It is sorted, and has no cycles.
 	DependsOn []Dependency `json:"depends_on,omitempty"`
-	// Labels describe the service, to Traefik and Prometheus for example. Changing them replaces no task.
+	// Labels describe the service, to Traefik and Prometheus for example. Changing them replaces no task, except for
+	// those that begin with prometheus.io/, which the tasks get too.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Sources is a digest of the inputs from which a client has built Task.Image, or empty. A client that has the same inputs
 	// needs no build. Changing it replaces no task.
@@ -52,6 +53,7 @@ type Service struct {
 // launch. Call it after SetDefaults and Seal. Fields that are not set don't count, so a new field keeps old hashes valid.
 func (s *Service) Hash() string {
 	t := s.Task
+	t.Labels = s.declaredTaskLabels()
 	t.Image.Resolved = ""
 	t.Stream = nil // each run has another key
 	t.InternalNetworks, t.InternalElsewhere = nil, nil
@@ -80,6 +82,7 @@ func (s *Service) LacksEditsOf(next *Service) bool {
 // FixedHash is like Hash, but ignores what can change while a task runs: the amounts of CPUs and memory, and the host names.
 func (s *Service) FixedHash() string {
 	rest := Service{Task: s.Task}
+	rest.Task.Labels = s.TaskLabels()
 	rest.Task.Ports = slices.DeleteFunc(slices.Clone(s.Task.Ports), func(p Port) bool { return p.Host != "" })
 	size := &rest.Task.Size
 	size.CPUMilli, size.CPULimitMilli, size.MemMB, size.MemLimitMB = 0, 0, 0, 0

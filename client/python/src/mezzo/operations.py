@@ -188,6 +188,11 @@ class Operations:
         request = Request("GET", "/relay/{agent}/task/log", parts={"agent": agent}, query={"framework": framework, "task": task, "stream": stream, "tail": tail, "lines": lines, "since": since, "cursor": cursor, "follow": follow, "times": times, "bytes": bytes, "raw": raw, "download": download})
         return self.transport.read(request)
 
+    def get_replica_metrics(self, agent: str, team: str, project: str, service: str, replica: int) -> bytes:
+        """Get the metrics of a replica on this agent."""
+        request = Request("GET", "/relay/{agent}/task/metrics", parts={"agent": agent}, query={"team": team, "project": project, "service": service, "replica": replica})
+        return self.transport.read(request)
+
     def get_results(self, agent: str, framework: str, task: str, *, path: str | None = None, check: bool | None = None) -> bytes:
         """Download complete results of a job's task as a tar archive."""
         request = Request("GET", "/relay/{agent}/task/results", parts={"agent": agent}, query={"framework": framework, "task": task, "path": path, "check": check})
@@ -347,6 +352,16 @@ class Operations:
         """List the runs of jobs."""
         request = Request("GET", "/services/runs", query={"team": team, "project": project, "service": service})
         return cast('api.ServicesRuns', self.transport.json(request))
+
+    def scrape_replica(self, team: str, project: str, service: str, replica: int) -> bytes:
+        """Get the metrics of a replica, wherever it runs."""
+        request = Request("GET", "/services/scrape", query={"team": team, "project": project, "service": service, "replica": replica})
+        return self.transport.read(request)
+
+    def list_scrape_targets(self, *, team: str | None = None, via: str | None = None) -> list[api.ExportTargets]:
+        """List the replicas that Prometheus can scrape through agents or masters."""
+        request = Request("GET", "/services/scrape-targets", query={"team": team, "via": via})
+        return cast('list[api.ExportTargets]', self.transport.json(request))
 
     def list_snapshots(self, *, team: str | None = None, volume: str | None = None) -> api.ServicesCatalogue:
         """List the policies and snapshots of a team's volumes."""
