@@ -46,6 +46,7 @@ type Machine struct {
 	Tunnel       *TunnelEnd    `json:"tunnel,omitempty"`     // only for agents
 	Address      *Address      `json:"address,omitempty"`
 	TaskNetwork  *TaskNetwork  `json:"task_network,omitempty"` // only from a running agent
+	Edits        *Edits        `json:"edits,omitempty"`        // only from a running daemon
 	Unchecked    []string      `json:"unchecked,omitempty"`    // what could not be examined, and why
 
 	// A daemon that examines its own machine leaves these out.
@@ -53,6 +54,12 @@ type Machine struct {
 	SetUp       bool   `json:"set_up,omitempty"` // the daemon has a configuration or has run before, so it should run
 	Port        *Port  `json:"port,omitempty"`
 	Paths       []Path `json:"paths,omitempty"` // to the masters that the configuration lists
+}
+
+// Edits compares the settings of a running daemon with its configuration files. It is the JSON of /debug/edits.
+type Edits struct {
+	Flags []string `json:"flags,omitempty"` // the names of those that a restart would change
+	Error string   `json:"error,omitempty"` // why the daemon would refuse the files now
 }
 
 // Address is the IP address of a daemon.

@@ -70,6 +70,9 @@ var kinds = map[string]struct{ consequence, fix string }{
 	"config.invalid": {
 		"The daemon will refuse to start, also after the next reboot or upgrade.",
 		"Correct the setting. `sudo mezzo config check` tests the files again."},
+	"config.restart": {
+		"The daemon still uses the old values. The new ones take effect at its next start, which may be a reboot at night.",
+		"Run `sudo systemctl restart mezzo-agent` or `mezzo-master` on that machine, for one master at a time. Tasks keep running."},
 	"daemon.down": {
 		"Without a master, the cluster survives fewer failures. Without an agent, its machine starts no tasks and reports none.",
 		"Look at `journalctl -u mezzo-master -u mezzo-agent` on that machine, and start the daemon with `systemctl start`."},

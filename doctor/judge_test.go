@@ -106,6 +106,8 @@ var cases = []struct {
 }{
 	{"healthy", func(*world) {}, ""},
 	{"a wrong setting", func(w *world) { w.local.ConfigError = "no flag prot" }, "failure config.invalid a1"},
+	{"an edited setting", func(w *world) { w.m2.Machine.Edits = &Edits{Flags: []string{"port"}} }, "warning config.restart m2"},
+	{"a wrong setting elsewhere", func(w *world) { w.a2.Machine.Edits = &Edits{Error: "no flag prot"} }, "failure config.invalid a2"},
 	{"the local agent is stopped", func(w *world) { w.local.Port.Listener = NoListener }, "failure daemon.down a1"},
 	{"the local agent is frozen", func(w *world) { w.local.Port.Listener = Frozen }, "failure daemon.frozen a1"},
 	{"nothing is installed yet", func(w *world) { w.local.SetUp, w.local.Port.Listener = false, NoListener }, ""},

@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mezzo/api/mesos/labels"
@@ -39,6 +40,9 @@ func (j *judge) machine(name string, m Machine) {
 	for _, why := range m.Unchecked {
 		j.add(Warning, "check.incomplete", name, why, "%s", why)
 	}
+	if m.Edits != nil {
+		j.edits(name, m.Role, *m.Edits)
+	}
 	if m.Open {
 		j.add(Warning, "access.open", name, string(m.Role), "the %s runs without certificates (--insecure)", m.Role)
 	} else {
@@ -66,6 +70,17 @@ func (j *judge) machine(name string, m Machine) {
 	}
 	if m.Tunnel != nil && m.Tunnel.Taken {
 		j.add(Failure, "port.taken", name, "tunnel", "another program uses UDP port %d, which the cluster network needs", m.Tunnel.Port)
+	}
+}
+
+// edits reports the settings in a daemon's files that the running daemon does not have.
+func (j *judge) edits(name string, role Role, e Edits) {
+	switch {
+	case e.Error != "":
+		j.add(Failure, "config.invalid", name, string(role), "%s: %s", role, e.Error)
+	case len(e.Flags) > 0:
+		j.add(Warning, "config.restart", name, string(role), "the %s needs a restart, because these settings have changed since it started: %s",
+			role, strings.Join(e.Flags, ", "))
 	}
 }
 

@@ -27,6 +27,7 @@ import (
 
 // LocalDaemon is a master or an agent as this machine's configuration describes it. It need not be installed or running.
 type LocalDaemon struct {
+	HasFiles bool     // its settings come from configuration files
 	SetUp    bool     // it has settings, or has run before
 	LogFiles []string // where it or its containerd may keep a log
 	Examine  func(context.Context) doctor.Machine
@@ -178,9 +179,12 @@ func (r *doctorRun) examineMachine(ctx context.Context, scope string, daemonFlag
 		r.contents.Facts.Local = append(r.contents.Facts.Local, d.Examine(ctx))
 		r.contents.LogFiles = append(r.contents.LogFiles, d.LogFiles...)
 		r.contents.Local = true
-		if m := r.contents.Facts.Local[len(r.contents.Facts.Local)-1]; m.Port != nil && m.Port.Listener == doctor.Ours {
-			local := doctor.Daemon{Role: m.Role, Name: m.Hostname, Addr: m.Port.Addr}
-			r.contents.Daemons = append(r.contents.Daemons, &survey.Target{Daemon: local, HTTP: r.HTTP})
+		if m := &r.contents.Facts.Local[len(r.contents.Facts.Local)-1]; m.Port != nil && m.Port.Listener == doctor.Ours {
+			local := &survey.Target{Daemon: doctor.Daemon{Role: m.Role, Name: m.Hostname, Addr: m.Port.Addr}, HTTP: r.HTTP}
+			r.contents.Daemons = append(r.contents.Daemons, local)
+			if d.HasFiles {
+				local.AddEdits(ctx, m)
+			}
 		}
 	}
 }

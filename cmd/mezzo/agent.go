@@ -41,6 +41,7 @@ import (
 // certificate if it uses TLS, connects to containerd, and then runs the agent.
 func newAgent(p process, name string) *service {
 	s := newService(p, name, "Run an agent. It runs the tasks of one machine.")
+	s.another = newAgent
 	cfg := agent.Default()
 	cfg.WorkDir = "/var/lib/mezzo/agent"
 	var node nodeConfig

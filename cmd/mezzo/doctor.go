@@ -28,7 +28,19 @@ import (
 // debugAPI returns the handler of /debug for a master or an agent of this process. machineDir is the directory that
 // nodeConfig.open gets, which differs from workDir only in `mezzo local`.
 func (s *service) debugAPI(k authority.Kind, workDir, machineDir string) *debugapi.Server {
-	return debugapi.New(doctorSettings(s.flags, k, workDir, machineDir), &s.tail)
+	settings := doctorSettings(s.flags, k, workDir, machineDir)
+	settings.Edits = s.edits
+	return debugapi.New(settings, &s.tail)
+}
+
+// edits compares the settings with which the daemon has started with what its configuration files say now.
+func (s *service) edits() (e doctor.Edits) {
+	names, err := s.flags.Edited(s.another(s.p, s.name).flags)
+	if err != nil {
+		e.Error = errorText(err)
+	}
+	e.Flags = names
+	return e
 }
 
 // debugRoute returns a master's route for /debug. Followers serve it too, because it describes one process.
@@ -73,7 +85,7 @@ func doctorCommand(p process, d cli.Deps) *cobra.Command {
 		s := doctorSettings(f, k, workDir, workDir)
 		_, noState := os.Stat(filepath.Join(workDir, stateDirs[k]))
 		_, noIdentity := os.Stat(s.IdentityDir)
-		local := cluster.LocalDaemon{SetUp: noState == nil || noIdentity == nil}
+		local := cluster.LocalDaemon{SetUp: noState == nil || noIdentity == nil, HasFiles: len(f.Files()) > 0}
 		if file := (&logFile{dir: v["log_dir"], external: v["external_log_file"]}).path("mezzo " + string(k)); file != "" {
 			local.LogFiles = append(local.LogFiles, file)
 		}

@@ -80,6 +80,7 @@ Flags:
 // newLocal returns the `mezzo local` daemon with its flags registered. name is how it was invoked.
 func newLocal(p process, name string) *service {
 	s := newService(p, name, "Run a master and agents in one process, to try mezzo. Its tasks end when it ends.")
+	s.another = newLocal
 	s.brief = fmt.Sprintf(localHelp, name)
 	l := &local{
 		service: s, p: p, master: defaultMaster(name), agent: agent.Default(), agents: 1,

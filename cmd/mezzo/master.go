@@ -45,6 +45,7 @@ type masterDaemon struct {
 // "mezzo master" or "mesos-master".
 func newMaster(p process, name string) *service {
 	s := newService(p, name, "Run a master. It offers the resources of the agents to frameworks.")
+	s.another = newMaster
 	d := &masterDaemon{service: s, cfg: defaultMaster(name), sso: openid.Default()}
 	d.cfg.WorkDir = "/var/lib/mezzo/master"
 	d.secure.add(s.flags)

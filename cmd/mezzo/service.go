@@ -37,6 +37,8 @@ type service struct {
 	run func(ctx context.Context, log *slog.Logger) error
 	// check returns what is wrong with the parsed flags, and changes nothing. It is nil for `mezzo local`.
 	check func() error
+	// another is the function that has created this service. Its result has the same flags, with their defaults.
+	another func(p process, name string) *service
 
 	level, format string            // --logging_level and --log_format
 	logLevel      *loglevel.Level   // the current log level; the API can change it

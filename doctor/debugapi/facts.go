@@ -44,6 +44,12 @@ func (s *Server) facts(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(examine.Running(r.Context(), s.settings)) // the caller is gone
 }
 
+// edits returns a doctor.Edits. It is for a doctor on the daemon's own machine, which gathers the other facts itself.
+func (s *Server) edits(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(s.settings.Edits()) // the caller is gone
+}
+
 // probe takes a list of "host:port", and returns a doctor.Path for each.
 func probe(w http.ResponseWriter, r *http.Request) {
 	var addrs []string

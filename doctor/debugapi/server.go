@@ -45,6 +45,9 @@ func New(settings examine.Settings, tail *Tail) *Server {
 		"facts":           {http.MethodGet, s.facts},
 		"probe":           {http.MethodPost, probe},
 	}
+	if settings.Edits != nil {
+		s.routes["edits"] = route{http.MethodGet, s.edits}
+	}
 	if settings.Role == doctor.Agent {
 		s.routes["tunnel"] = route{http.MethodPost, s.tunnel}
 	}

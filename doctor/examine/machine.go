@@ -40,6 +40,8 @@ type Settings struct {
 	Open      bool        // the daemon admits machines without certificates
 	Masters   []string    // "host:port" of the masters, if the flags list them
 
+	// Edits compares the daemon's settings with its files. Only a running daemon has it.
+	Edits func() doctor.Edits
 	// IdentityDir has the certificate from the cluster's authority, once the machine has joined.
 	IdentityDir string
 	// SiteFiles are the values of --cert and --ca_cert. Empty ones are skipped.
@@ -79,6 +81,9 @@ func Running(ctx context.Context, s Settings) doctor.Machine {
 	m := gather(ctx, s, true)
 	group.Wait()
 	m.TaskNetwork = tasks
+	if s.Edits != nil {
+		m.Edits = new(s.Edits())
+	}
 	if err != nil {
 		m.Unchecked = append(m.Unchecked, "what tasks reach: "+err.Error())
 	}

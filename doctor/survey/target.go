@@ -50,6 +50,13 @@ func (t *Target) Get(ctx context.Context, path string, work time.Duration) ([]by
 	return body, err
 }
 
+// AddEdits asks the daemon whether it has loaded its configuration files, and adds the answer to the facts about its machine.
+func (t *Target) AddEdits(ctx context.Context, m *doctor.Machine) {
+	if err := t.call(ctx, "/debug/edits", nil, &m.Edits); err != nil {
+		m.Unchecked = append(m.Unchecked, fmt.Sprintf("whether the %s has loaded its settings: %s", m.Role, err))
+	}
+}
+
 // call sends request as JSON, or a GET if it is nil, and decodes the answer.
 func (t *Target) call(ctx context.Context, path string, request, answer any) error {
 	body, _, err := t.send(ctx, path, request, maxJSONBytes, liveness.StallTimeout)

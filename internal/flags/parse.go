@@ -39,9 +39,13 @@ func (s *Set) Parse(args, environ []string) (ignored []string, err error) {
 			continue
 		}
 		s.flags[name].from = v.from
+		s.flags[name].overridesFiles = v != fromFile[name]
 		if err := s.flags[name].apply(v.value); err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", v.from, err))
 		}
+	}
+	for _, f := range s.flags {
+		f.parsed = f.get()
 	}
 	slices.SortFunc(problems, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
 	return ignored, errors.Join(err, errors.Join(problems...))

@@ -35,6 +35,9 @@ type entry struct {
 	get    func() string      // returns the current value, in a form that set accepts
 	def    string             // the value at registration, which is the default
 	from   string             // where Parse found its value; "" if it found none
+	parsed string             // the value after Parse, which the program may have changed since
+
+	overridesFiles bool // Parse found its value on the command line or in the environment
 }
 
 // New returns a Set with only the flag --config.

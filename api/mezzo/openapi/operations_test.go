@@ -212,6 +212,7 @@ var operations = map[string][]operation{
 	},
 	"debug": {
 		{"get_facts", "GET /debug/facts", "Examine the machine of a master or an agent", "", "", "doctor.Machine", 0},
+		{"get_edits", "GET /debug/edits", "List the settings that a master or an agent has not loaded", "", "", "doctor.Edits", 0},
 		{"probe", "POST /debug/probe", "Connect from a master or an agent to each host:port", "", "[]string", "[]doctor.Path", 0},
 		{"try_tunnel", "POST /debug/tunnel", "Try the tunnel between agents", "", "doctor.TrialStep", "doctor.TrialResult", atAgent | relayed},
 		{"get_daemon_log", "GET /debug/log", "Get the end of the log of a master or an agent", "", "", "text/plain", 0},

@@ -42,6 +42,7 @@ func TestDoctor(t *testing.T) {
 		l.healthy()
 		l.bundle()
 		l.newMachine()
+		l.editedSettings()
 		l.manyFaults()
 		l.stopped()
 	})
@@ -139,6 +140,23 @@ func (l *lab) newMachine() {
 	h.Sh("mkdir /run/small; mount -t tmpfs -o size=1m small /run/small; head -c 1M /dev/zero >/run/small/fill")
 	l.expect(h, []string{"master", "--", "--work_dir=/run/small/master", "--insecure"},
 		"disk.full new", "disk.volatile new", "access.open new")
+}
+
+// editedSettings edits the file of a running agent. Both its own machine and the cluster must report that, until it has restarted.
+func (l *lab) editedSettings() {
+	config := "--config=" + l.Write("agent.conf", "max_log_files=8\n")
+	restart := func() {
+		l.a2.Kill()
+		l.a2.StartWith(config)
+	}
+	here := []string{"agent", "--", config, "--work_dir=" + l.a2.WorkDir(), "--ip=" + l.a2.IP, "--containerd=private"}
+	restart()
+	l.expect(l.a2, here)
+	l.Write("agent.conf", "max_log_files=9\n")
+	l.wantText(l.expect(l.a2, here, "config.restart a2").Text(), "needs a restart", "max_log_files")
+	l.expectOfCluster("config.restart a2")
+	restart()
+	l.expect(l.a2, here)
 }
 
 // manyFaults breaks many things at once, because the doctor waits for all silent paths at the same time. No fault

@@ -358,7 +358,7 @@ func (c *checker) useCluster(cluster *native.Cluster) {
 	native.NewUser(c.t, cluster.Master).Must(c.t, "image", "push", strings.TrimPrefix(cluster.Image, "file://"), "box:1")
 	c.succeed("GET /cluster", "GET /openapi.json", "GET /network", "GET /limits", "GET /log/status", "POST /backup", "GET /backup/status",
 		"POST /backup/resume?dry_run=true", "GET /v2/_uploads",
-		"GET /debug/facts", "GET /debug/log", "GET /debug/pprof/heap", "GET /debug/pprof/goroutine?debug=1")
+		"GET /debug/facts", "GET /debug/edits", "GET /debug/log", "GET /debug/pprof/heap", "GET /debug/pprof/goroutine?debug=1")
 	c.expect(http.StatusOK, "POST /debug/probe", fmt.Sprintf("[%q]", cluster.Agents[0]))
 	c.expect(http.StatusAccepted, "DELETE /v2/box/manifests/1", "")
 	c.expect(http.StatusNotFound, "DELETE /v2/box/manifests/1", "")

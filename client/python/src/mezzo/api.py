@@ -357,6 +357,13 @@ class DoctorDisk(TypedDict):
     write_error: NotRequired[str]
 
 
+class DoctorEdits(TypedDict):
+    """Edits compares the settings of a running daemon with its configuration files. It is the JSON of /debug/edits."""
+
+    error: NotRequired[str]
+    flags: NotRequired[list[str]]
+
+
 class DoctorIOWeights(TypedDict):
     """IOWeights describes whether the kernel divides an agent's disks by weight."""
 
@@ -377,6 +384,7 @@ class DoctorMachine(TypedDict):
     config_error: NotRequired[str]
     containers: NotRequired[DoctorContainers]
     disks: NotRequired[list[DoctorDisk]]
+    edits: NotRequired[DoctorEdits]
     ended: str
     hostname: str
     kernel: str

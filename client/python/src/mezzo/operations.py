@@ -63,6 +63,11 @@ class Operations:
         request = Request("GET", "/daily-usage", query={"from": from_, "to": to, "for_team": for_team, "format": format})
         return cast('api.DailyusageReport', self.transport.json(request))
 
+    def get_edits(self) -> api.DoctorEdits:
+        """List the settings that a master or an agent has not loaded."""
+        request = Request("GET", "/debug/edits")
+        return cast('api.DoctorEdits', self.transport.json(request))
+
     def get_facts(self) -> api.DoctorMachine:
         """Examine the machine of a master or an agent."""
         request = Request("GET", "/debug/facts")
