@@ -36,6 +36,16 @@ func (o Order) String() string {
 	return strings.TrimSpace(fmt.Sprintf("%s %s %s %s", verb, o.Principal, o.Action, o.Object))
 }
 
+// Teams returns the teams that o names: as its principal, or in its object, as "shop" and "team:shop/%" do.
+func (o Order) Teams() []string {
+	owner, _, _ := strings.Cut(o.Object, "/")
+	inObject := teams.Of(owner)
+	if o.Action.Objects() == "teams" {
+		inObject = o.Object
+	}
+	return slices.DeleteFunc([]string{teams.Of(o.Principal), inObject}, func(team string) bool { return team == "" })
+}
+
 // maxOrderNameBytes limits the length of an order's principal, and that of its object.
 const maxOrderNameBytes = 512
 

@@ -65,10 +65,12 @@ var MasterPaths = map[string]Path{
 	"/users":           {Area: Read, Need: Need{Action: ManageAccess}},
 	"/teams":           {Area: Read}, // the handler filters the list, and requires ManageAccess for changes
 	"/acls":            {Area: Read, Need: Need{Action: ManageAccess}},
-	"/acls/test":       {Area: Read},   // the handler requires ManageAccess for questions about others
+	"/acls/test":       {Area: Read}, // the handler requires ManageAccess for questions about others
+	"/trial":           {Area: Read, Need: Need{Action: ManageAccess}},
 	"/password":        {Area: Write},  // the handler requires ManageAccess, or the caller's old secret
 	"/access/files":    {Area: Public}, // the handler requires a master's certificate
 	"/access/state":    {Area: Public}, // the handler requires a master's certificate
+	"/access/groups":   {Area: Public}, // the handler requires a master's certificate
 	"/access/password": {Area: Public}, // the handler requires an agent's certificate
 	"/access/change":   {Area: Public}, // the handler requires an agent's certificate
 

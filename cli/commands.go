@@ -5,6 +5,7 @@ import (
 
 	"mezzo/cli/auth"
 	"mezzo/cli/cluster"
+	"mezzo/cli/clusterfile"
 	"mezzo/cli/describe"
 	"mezzo/cli/framework"
 	"mezzo/cli/image"
@@ -31,6 +32,7 @@ func Commands(d Deps, admin ...*cobra.Command) []*cobra.Command {
 		with(auth.ContextCommand(d), auth.KubeconfigCommand(d)),
 		auth.UserCommand(d), auth.WhoamiCommand(d), auth.LoginCommand(d), auth.LogoutCommand(d),
 		cluster.AuditCommand(d), cluster.NetworkCommand(d), cluster.UICommand(d),
+		clusterfile.ApplyCommand(d), clusterfile.ExportCommand(d),
 		describe.Command(d),
 		with(framework.Command(d), framework.ExplainCommand(d)),
 		with(image.Command(d), registry.Command(d)),

@@ -29,6 +29,7 @@
 //	role       roles with quota and weights, team usage
 //	framework  frameworks with explain
 //	cluster    doctor, network, ui, and admin with authority, backup, limits, profile and repository
+//	clusterfile  apply, export
 //	masterlog  admin replog and admin state, which also read the files and the private protocol of the masters
 //	auth       login, logout, context with kubeconfig, user, team, whoami, acl
 //

@@ -62,6 +62,7 @@ var allCommands = []struct {
 		{"local", "Start a cluster on this machine, to try mezzo"},
 		{"init, token, join", "Create a cluster; print a join token; add this machine to a cluster"},
 		{"master, agent", "Run the daemons"},
+		{"apply, export", "Set teams, accounts, quotas and more from one file; print that file"},
 		{"agents, drain, recover", "List the machines; empty one; bring back the services of a lost one"},
 		{"frameworks, roles", "List Mesos frameworks and explain their offers; set quotas and weights"},
 		{"doctor, selftest", "Find problems and their fixes; measure a cluster under load"},
@@ -83,6 +84,7 @@ var whoMay = map[string][]string{
 		"acl allow", "acl deny", "acl ls", "acl rm", "agents rm", "admin authority revoke", "admin authority rotate",
 		"admin backup create", "admin backup resume", "admin backup status", "admin profile", "admin replog add", "admin replog rm",
 		"admin repository backups", "admin repository forget", "admin repository set", "admin repository unset",
+		"apply", "export",
 		"team add", "team join", "team leave", "team rm", "user add", "user lock", "user ls", "user rm", "user set", "user unlock",
 	},
 }

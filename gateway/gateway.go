@@ -57,7 +57,7 @@ type gateway struct {
 // New returns the value for master.Deps.Gateway.
 func New(cfg Config) func(httpapi.GatewayDeps) httpapi.Gateway {
 	return func(d httpapi.GatewayDeps) httpapi.Gateway {
-		l := &logins{guard: d.Guard, registrar: cfg.Registrar, openID: cfg.OpenID}
+		l := &logins{guard: d.Guard, registrar: cfg.Registrar, openID: cfg.OpenID, accounts: cfg.AccessStore}
 		agents := relay.NewAgents(cfg.tlsTo(authority.Agent), d.Ledger.Shared(ledger.Relays))
 		return &gateway{
 			forwarder:     &forwarder{guard: d.Guard, logins: l, charge: d.Charge, leader: relay.NewLeader(cfg.tlsTo(authority.Master), d.Leader)},

@@ -12,6 +12,7 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/access/guard"
 	"mezzo/access/openid"
+	"mezzo/access/store"
 	"mezzo/access/token"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/accounts"
@@ -28,6 +29,7 @@ type logins struct {
 	guard     *guard.Guard      // decides who may do what
 	registrar *enroll.Registrar // nil: there are no tokens
 	openID    *openid.Provider  // nil: there is no single sign-on
+	accounts  *store.Store      // records the groups of people; may be nil
 }
 
 // login serves /login, which exchanges a password or a client certificate for a token that masters
@@ -120,11 +122,9 @@ func (h *logins) loginOpenID(w http.ResponseWriter, r *http.Request) {
 		httpserve.Refuse(w, http.StatusBadRequest, "expecting a form with the field id_token, of at most %d bytes", maxLoginBytes)
 		return
 	}
-	caller, err := h.openID.Login(r.Context(), r.PostForm.Get("id_token"))
-	h.guard.IntendLogin(r, caller.Principal, "sso", "")
-	if err == nil {
-		caller, err = h.guard.Admit(r.Context(), caller)
-	}
+	person, err := h.openID.Login(r.Context(), r.PostForm.Get("id_token"))
+	h.guard.IntendLogin(r, person.Principal, "sso", "")
+	caller, err := h.admitPerson(r.Context(), person, err)
 	switch {
 	case errors.Is(err, errs.Unavailable):
 		httpapi.Fail(w, err)
@@ -133,6 +133,20 @@ func (h *logins) loginOpenID(w http.ResponseWriter, r *http.Request) {
 	default:
 		h.beginLogin(w, r, caller, "sso")
 	}
+}
+
+// admitPerson finishes a single sign-on, given the result of the provider's check. It records the groups even of a person who is
+// refused, so that the teams which they have left don't stay with their earlier tokens.
+func (h *logins) admitPerson(ctx context.Context, p openid.Person, refusal error) (access.Caller, error) {
+	if p.Principal != "" && h.accounts != nil {
+		if err := h.accounts.SetGroups(ctx, p.Principal, p.Groups); err != nil {
+			return access.Caller{}, err
+		}
+	}
+	if refusal != nil {
+		return access.Caller{}, refusal
+	}
+	return h.guard.Admit(ctx, p.Caller)
 }
 
 // beginLogin responds with a token that a logout can end. method is for the audit trail.

@@ -164,9 +164,8 @@ func (h *sessions) authenticate(r *http.Request, l web.Login) (c access.Caller, 
 		return c, authorization, err
 	case l.Code != "" && h.logins.openID != nil && h.logins.registrar != nil:
 		from, _ := netip.ParseAddrPort(r.RemoteAddr) // zero on a unix socket
-		if c, err = h.logins.openID.FinishSignOn(r.Context(), from.Addr(), l); err == nil {
-			c, err = h.guard.Admit(r.Context(), c)
-		}
+		person, refusal := h.logins.openID.FinishSignOn(r.Context(), from.Addr(), l)
+		c, err = h.logins.admitPerson(r.Context(), person, refusal)
 	default:
 		basic := http.Request{Header: http.Header{}}
 		basic.SetBasicAuth(l.Principal, l.Secret)

@@ -116,6 +116,14 @@ func (s *Scheduler) Release(ctx context.Context, c access.Caller, team string) e
 	return tenant.ErrNotLeading
 }
 
+// CheckRelease implements guard.Holdings.
+func (s *Scheduler) CheckRelease(ctx context.Context, c access.Caller, team string) error {
+	if t := s.current.Load(); t != nil {
+		return t.Tenants.CheckRelease(ctx, c, team)
+	}
+	return tenant.ErrNotLeading
+}
+
 // Forget implements guard.Holdings.
 func (s *Scheduler) Forget(ctx context.Context, team string) error {
 	if t := s.current.Load(); t != nil {

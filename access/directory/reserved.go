@@ -4,6 +4,7 @@ package directory
 // same name would inherit them. So a removed name stays reserved until an admin passes --reuse, which skips these checks.
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,8 +13,19 @@ import (
 	"mezzo/api/errs"
 )
 
+// reservedError is the error for a reserved name. Its text says what the new holder would get.
+type reservedError string
+
+func (e reservedError) Error() string { return string(e) }
+
 func reservedName(format string, args ...any) error {
-	return fmt.Errorf("%s; choose another name, or add --reuse to accept that: %w", fmt.Sprintf(format, args...), errs.Conflict)
+	return fmt.Errorf("%w; choose another name, or add --reuse to accept that: %w", reservedError(fmt.Sprintf(format, args...)), errs.Conflict)
+}
+
+// Inheritance returns what a new holder would get, according to an error of CheckNewTeam or CheckNewLogin. It returns "" for nil.
+func Inheritance(err error) string {
+	inherited, _ := errors.AsType[reservedError](err)
+	return string(inherited)
 }
 
 // CheckNewTeam changes nothing. It fails if a new team would get what a removed team or login has left behind.

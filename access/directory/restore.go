@@ -29,7 +29,7 @@ func AfterRestore(restored time.Time) Change {
 		}
 		s.Restore = Restore{Time: restored, Paused: true}
 		for name, a := range s.Accounts {
-			if !a.Locked && (a.Login != nil || len(a.Teams) > 0 || a.UnixUser != "") {
+			if !a.Locked && a.isInUse() && !isGroup(name) {
 				a.Locked, a.Unconfirmed = true, true
 				s.Accounts[name] = a
 			}

@@ -57,8 +57,15 @@ type Account struct {
 	Imported *Login `json:"imported,omitempty"`
 	// Teams are those that the principal is a member of, sorted. A change replaces the slice. A removal empties it.
 	Teams []string `json:"teams,omitempty"`
+	// Groups are those of the person's groups at their last sign-on that are members of teams, sorted. See State.TeamsOf.
+	Groups []string `json:"groups,omitempty"`
 	// UnixUser is as in grant.Grant. A removal empties it.
 	UnixUser string `json:"unix_user,omitempty"`
+}
+
+// isInUse reports whether the principal has a login, a team or a Unix user.
+func (a Account) isInUse() bool {
+	return a.Login != nil || len(a.Teams)+len(a.Groups) > 0 || a.UnixUser != ""
 }
 
 // Login says how a principal proves its identity, and what it may then do.
@@ -127,7 +134,7 @@ const removalBytes = 64
 func (s *State) forgetOldRemovals() {
 	var removed []uint64
 	isRemoval := func(name string, a Account) bool {
-		return a.Login == nil && !a.Locked && len(a.Teams) == 0 && a.UnixUser == "" && teams.Of(name) == ""
+		return !a.isInUse() && !a.Locked && teams.Of(name) == ""
 	}
 	for name, a := range s.Accounts {
 		if isRemoval(name, a) {
@@ -219,8 +226,8 @@ func Add(name string, l Login) Change {
 }
 
 func checkName(name string) error {
-	if name == "" || name == access.Everyone || teams.Of(name) != "" || len(name) > maxName || !utf8.ValidString(name) ||
-		strings.ContainsFunc(name, unicode.IsControl) {
+	isReserved := name == "" || name == access.Everyone || teams.Of(name) != "" || isGroup(name)
+	if isReserved || len(name) > maxName || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
 		return fmt.Errorf("%.40q is not the name of a principal: %w", name, errs.Invalid)
 	}
 	return nil
@@ -281,6 +288,13 @@ func SetLevel(name string, level access.Level) Change {
 	}
 }
 
+// SetCertificate decides whether a certificate of the site's authority works for a login.
+//
+// Errors: errs.NotFound.
+func SetCertificate(name string, works bool) Change {
+	return func(s *State) error { return s.edit(name, func(l *Login) { l.Certificate = works }) }
+}
+
 // SetUnixUser gives a principal a Unix user, or removes it if user is empty. The principal needs a login, unless its name is one
 // that single sign-on can give. Its tokens stay valid.
 //
@@ -308,7 +322,7 @@ func SetUnixUser(name, user string) Change {
 func SetLocked(name string, locked bool) Change {
 	return func(s *State) error {
 		a, known := s.Accounts[name]
-		if err := checkName(name); err != nil && !known { // a file may have any name
+		if err := checkName(name); err != nil && (!known || isGroup(name)) { // a file may have any name
 			return err
 		}
 		if !locked && !a.Locked {
@@ -357,11 +371,13 @@ func PutOrders(orders []access.Order) Change {
 // checkSubject rejects a rule for or about a team that does not exist. It rejects a reach_addresses rule for a login whose tasks
 // belong to a team, because only the team's rules apply to them. It also enforces maxRanges.
 func (s *State) checkSubject(o access.Order) error {
-	if team := teams.Of(o.Principal); team != "" && !s.HasTeam(team) {
-		return noTeam(team)
+	for _, team := range o.Teams() {
+		if !s.HasTeam(team) {
+			return noTeam(team)
+		}
 	}
-	if team := teamInObject(o); team != "" && !s.HasTeam(team) {
-		return noTeam(team)
+	if isGroup(o.Principal) {
+		return fmt.Errorf("`%s` would have no effect: a group gives its people teams, but no rules; name each person: %w", o, errs.Invalid)
 	}
 	if o.Action != access.ReachAddresses {
 		return nil
@@ -387,15 +403,6 @@ func (s *State) checkSubject(o access.Order) error {
 	}
 	return fmt.Errorf("`%s` would have no effect, because the tasks belong to a team: write %s in place of %s: %w",
 		o, teams.Principal(team), o.Principal, errs.Invalid)
-}
-
-// teamInObject returns the team that the object of a rule names, as "shop" and "team:shop/%" do, or "".
-func teamInObject(o access.Order) string {
-	if o.Action.Objects() == "teams" {
-		return o.Object
-	}
-	owner, _, _ := strings.Cut(o.Object, "/")
-	return teams.Of(owner)
 }
 
 // RemoveOrders removes the rules for these principals, actions and objects, whether they allow or deny.

@@ -98,7 +98,7 @@ func RemoveTeam(team string) Change {
 	}
 }
 
-// Join makes principals members of a team. Each needs a login, unless its name is one that single sign-on can give.
+// Join makes principals members of a team. Each needs a login, unless it is a group, or has a name that single sign-on can give.
 //
 // Errors: errs.NotFound; errs.Invalid.
 func Join(team string, names ...string) Change {
@@ -109,7 +109,7 @@ func Join(team string, names ...string) Change {
 		for _, name := range names {
 			a := s.Accounts[name]
 			switch {
-			case a.Login == nil && (checkName(name) != nil || !maySignOn(name)):
+			case !s.canJoin(name):
 				return fmt.Errorf("there is no account %.254q; `mezzo user add` adds one: %w", name, errs.NotFound)
 			case slices.Contains(a.Teams, team):
 				continue
@@ -125,7 +125,7 @@ func Join(team string, names ...string) Change {
 
 // Leave removes members from a team. It ends their tokens, and with them the streams that they have open.
 //
-// Errors: errs.NotFound.
+// Errors: errs.NotFound; errs.Conflict for a person who is a member only through a group.
 func Leave(team string, names ...string) Change {
 	return func(s *State) error {
 		if !s.HasTeam(team) {
@@ -133,11 +133,18 @@ func Leave(team string, names ...string) Change {
 		}
 		for _, name := range names {
 			a := s.Accounts[name]
-			if !slices.Contains(a.Teams, team) {
+			switch isMember := slices.Contains(a.Teams, team); {
+			case !isMember && slices.Contains(s.TeamsOf(name), team):
+				return fmt.Errorf("%.254q is in the team %s through a group: change that at the identity provider, or lock the person out "+
+					"with `mezzo user lock`: %w", name, team, errs.Conflict)
+			case !isMember:
 				return fmt.Errorf("%.254q is no member of the team %s; `mezzo team ls` lists them: %w", name, team, errs.NotFound)
 			}
 			a.Teams = slices.DeleteFunc(slices.Clone(a.Teams), func(other string) bool { return other == team })
 			s.put(name, a)
+			if group, ok := teams.GroupOf(name); ok {
+				s.groupHasLeft(group, team)
+			}
 		}
 		return nil
 	}

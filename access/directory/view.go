@@ -48,7 +48,11 @@ func (s *State) View() (*View, error) {
 	v := &View{Version: s.Version, Accounts: make(map[string]PublicAccount, len(s.Accounts)), Orders: s.Orders, FileRules: s.fileRules()}
 	v.Ended, v.Teams, v.Paused = s.Ended, s.Teams, s.Restore.Paused
 	for name, a := range s.Accounts {
-		account := PublicAccount{Generation: a.Generation, HasLogin: a.Login != nil, Locked: a.Locked, Teams: a.Teams, UnixUser: a.UnixUser}
+		if isGroup(name) {
+			continue
+		}
+		account := PublicAccount{Generation: a.Generation, HasLogin: a.Login != nil, Locked: a.Locked, UnixUser: a.UnixUser}
+		account.Teams = s.TeamsOf(name)
 		account.Unconfirmed, account.Removed = a.Unconfirmed, a.Removed != ""
 		if a.Login != nil {
 			account.Level, account.Certificate = a.Login.Level, a.Login.Certificate

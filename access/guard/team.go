@@ -60,6 +60,8 @@ type Holdings interface {
 	//
 	// Errors: errs.Conflict if the team owns something; errs.Unavailable.
 	Release(ctx context.Context, c access.Caller, team string) error
+	// CheckRelease returns the error that Release would return, and changes nothing.
+	CheckRelease(ctx context.Context, c access.Caller, team string) error
 	// Forget removes the events and the ended jobs of a team that was removed.
 	//
 	// Errors: errs.Unavailable.
@@ -126,6 +128,14 @@ func (g *Guard) Release(ctx context.Context, c access.Caller, team string) error
 		return err
 	}
 	return g.removeOtherData(team)
+}
+
+// CheckRelease implements Holdings.
+func (g *Guard) CheckRelease(ctx context.Context, c access.Caller, team string) error {
+	if g.holdings == nil {
+		return nil
+	}
+	return g.holdings.CheckRelease(ctx, c, team)
 }
 
 // Forget implements Holdings.

@@ -10,7 +10,6 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
 
-	"mezzo/access"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/web"
 )
@@ -31,28 +30,28 @@ func (p *Provider) BeginSignOn(ctx context.Context, redirectURI string) (web.Sig
 	return s, nil
 }
 
-// FinishSignOn exchanges the provider's code for an ID token, and returns the caller that it was issued to. from
+// FinishSignOn exchanges the provider's code for an ID token, and returns what Login returns for it. from
 // is the browser's address.
 //
 // Errors: errs.Unavailable, also after too many sign-ons from that address; errs.Invalid.
-func (p *Provider) FinishSignOn(ctx context.Context, from netip.Addr, l web.Login) (access.Caller, error) {
+func (p *Provider) FinishSignOn(ctx context.Context, from netip.Addr, l web.Login) (Person, error) {
 	if !p.codes.allow(from) {
-		return access.Caller{}, fmt.Errorf("too many sign-ons come from your address; try again in a second: %w", errs.Unavailable)
+		return Person{}, fmt.Errorf("too many sign-ons come from your address; try again in a second: %w", errs.Unavailable)
 	}
 	client, err := p.oauthClient(ctx, l.RedirectURI)
 	if err != nil {
-		return access.Caller{}, err
+		return Person{}, err
 	}
 	tokens, err := client.Exchange(oidc.ClientContext(ctx, p.codes.http), l.Code, oauth2.VerifierOption(l.Verifier))
 	if _, refused := errors.AsType[*oauth2.RetrieveError](err); refused {
-		return access.Caller{}, fmt.Errorf("the provider refused the sign-on: %.300s: %w", err.Error(), errs.Invalid)
+		return Person{}, fmt.Errorf("the provider refused the sign-on: %.300s: %w", err.Error(), errs.Invalid)
 	}
 	if err != nil {
-		return access.Caller{}, p.unavailable(err)
+		return Person{}, p.unavailable(err)
 	}
 	idToken, _ := tokens.Extra("id_token").(string)
 	if idToken == "" {
-		return access.Caller{}, fmt.Errorf("the provider sent no ID token: the masters' --oidc_scopes must include openid: %w", errs.Invalid)
+		return Person{}, fmt.Errorf("the provider sent no ID token: the masters' --oidc_scopes must include openid: %w", errs.Invalid)
 	}
 	return p.Login(ctx, idToken)
 }

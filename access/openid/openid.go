@@ -105,13 +105,20 @@ func New(cfg Config) (*Provider, error) {
 // Client returns the settings that programs need to get an ID token.
 func (p *Provider) Client() Client { return p.cfg.Client }
 
-// Login verifies an ID token and returns the caller that it was issued to.
+// Person is somebody for whom the provider vouches.
+type Person struct {
+	access.Caller
+	Groups []string // all of the person's groups at the provider
+}
+
+// Login verifies an ID token and returns the person that it was issued to. If that person may not log in for lack of an access
+// level, it returns their principal without groups, together with the error.
 //
 // Errors: errs.Unavailable if the provider has never answered; errs.Invalid.
-func (p *Provider) Login(ctx context.Context, idToken string) (access.Caller, error) {
+func (p *Provider) Login(ctx context.Context, idToken string) (Person, error) {
 	d, err := p.discover(ctx)
 	if err != nil {
-		return access.Caller{}, err
+		return Person{}, err
 	}
 	var claims map[string]any
 	t, err := d.verifier.Verify(ctx, idToken)
@@ -119,17 +126,18 @@ func (p *Provider) Login(ctx context.Context, idToken string) (access.Caller, er
 		err = t.Claims(&claims)
 	}
 	if err != nil {
-		return access.Caller{}, fmt.Errorf("the ID token is not valid here: %.300s: %w", err.Error(), errs.Invalid)
+		return Person{}, fmt.Errorf("the ID token is not valid here: %.300s: %w", err.Error(), errs.Invalid)
 	}
 	principal, err := p.principal(claims)
 	if err != nil {
-		return access.Caller{}, err
+		return Person{}, err
 	}
-	level := p.level(claims)
-	if level == "" {
-		return access.Caller{}, fmt.Errorf("%s is in no group that the masters' --oidc_access lists: %w", principal, errs.Invalid)
+	person, groups := Person{Caller: access.Caller{Principal: principal}}, p.groups(claims)
+	if person.Level = p.level(groups); person.Level == "" {
+		return person, fmt.Errorf("%s is in no group that the masters' --oidc_access lists: %w", principal, errs.Invalid)
 	}
-	return access.Caller{Principal: principal, Level: level}, nil
+	person.Groups = groups
+	return person, nil
 }
 
 // discover returns the provider's description. It asks the provider until that has answered once.
@@ -158,7 +166,9 @@ func (p *Provider) principal(claims map[string]any) (string, error) {
 	// A slash is forbidden because principals get the role of their name, and the role web/x belongs
 	// to the principal web.
 	unusable := func(r rune) bool { return unicode.IsControl(r) || r == '/' }
-	if name == "" || len(name) > maxNameBytes || teams.Of(name+"@") != "" || strings.ContainsFunc(name, unusable) {
+	_, isGroup := teams.GroupOf(name)
+	isReserved := isGroup || teams.Of(name+"@") != ""
+	if name == "" || len(name) > maxNameBytes || isReserved || strings.ContainsFunc(name, unusable) {
 		return "", fmt.Errorf("the ID token has no usable claim %q: check --oidc_principal_claim and --oidc_scopes: %w",
 			p.cfg.PrincipalClaim, errs.Invalid)
 	}
@@ -172,16 +182,26 @@ func (p *Provider) principal(claims map[string]any) (string, error) {
 	return name, nil
 }
 
-// level returns the highest access level of a person's groups; empty if none has one.
-func (p *Provider) level(claims map[string]any) access.Level {
+// groups returns a person's groups. A provider may send a single group without a list.
+func (p *Provider) groups(claims map[string]any) (names []string) {
 	groups, isList := claims[p.cfg.GroupsClaim].([]any)
 	if !isList {
 		groups = []any{claims[p.cfg.GroupsClaim]}
 	}
+	for _, g := range groups {
+		if name, ok := g.(string); ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// level returns the highest access level of a person's groups; empty if none has one.
+func (p *Provider) level(groups []string) access.Level {
 	// access.Levels is in ascending order. A group without a level has index -1, so it never wins.
 	best := p.levels["*"]
-	for _, g := range groups {
-		if name, ok := g.(string); ok && slices.Index(access.Levels, p.levels[name]) > slices.Index(access.Levels, best) {
+	for _, name := range groups {
+		if slices.Index(access.Levels, p.levels[name]) > slices.Index(access.Levels, best) {
 			best = p.levels[name]
 		}
 	}

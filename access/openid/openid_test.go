@@ -37,6 +37,7 @@ func TestLogin(t *testing.T) {
 		{token: ours.Token(claims{"exp": 1}), want: "expired"},
 		{token: forger.Token(claims{"iss": ours.URL}), want: "signature"},
 		{token: ours.Token(claims{"email": "web/x@example.org"}), want: "no usable claim"}, // slashes are forbidden
+		{token: ours.Token(claims{"email": "group:dev@example.org"}), want: "no usable claim"},
 		{token: unsigned, want: "not valid here"},
 		// A principal that comes from a claim other than email gets the provider's host appended.
 		{token: ours.Token(claims{"sub": "root"}), want: "root@127.0.0.1 is framework",

@@ -18,6 +18,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/accounts"
 	"mezzo/api/mezzo/audit"
+	"mezzo/api/mezzo/teams"
 )
 
 // ListUsers serves GET /users.
@@ -28,7 +29,11 @@ func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request) {
 	s, list := a.store.state(), accounts.Users{Users: []accounts.User{}}
 	for _, name := range slices.Sorted(maps.Keys(s.Accounts)) {
 		account := s.Accounts[name]
-		u := accounts.User{Name: name, Locked: account.Locked, Unconfirmed: account.Unconfirmed, Teams: account.Teams, UnixUser: account.UnixUser}
+		if _, isGroup := teams.GroupOf(name); isGroup {
+			continue
+		}
+		u := accounts.User{Name: name, Locked: account.Locked, Unconfirmed: account.Unconfirmed, UnixUser: account.UnixUser}
+		u.Teams, u.Groups = s.TeamsOf(name), account.Groups
 		if l := account.Login; l != nil {
 			u.Access = string(cmp.Or(l.Level, a.guard.DefaultLevel()))
 			u.Password, u.Certificate = l.Hash != "", l.Certificate
@@ -37,7 +42,7 @@ func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request) {
 		if account.Imported != nil {
 			u.Source = string(directory.File)
 		}
-		if account.Login != nil || account.Locked || len(account.Teams) > 0 || account.UnixUser != "" {
+		if account.Login != nil || account.Locked || len(u.Teams) > 0 || account.UnixUser != "" {
 			list.Users = append(list.Users, u)
 		}
 	}
@@ -59,7 +64,7 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 	switch c.Do {
 	case accounts.Add:
 		l := directory.Login{Level: cmp.Or(access.Level(c.Access), access.Member), Certificate: c.Certificate}
-		if c.Secret != "" || !c.Certificate {
+		if c.Secret != "" || !c.Certificate && !c.NoSecret {
 			answer.Secret, l.Hash, err = a.hash(r.Context(), c.Secret, "")
 		}
 		var teamsErr error
@@ -79,12 +84,15 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 			change = directory.SetLevel(c.Name, access.Level(c.Access))
 			what = what.With("access", c.Access)
 		}
+	case accounts.SetCertificate:
+		change = directory.SetCertificate(c.Name, c.Certificate)
+		what = audit.Do(accounts.Set, "account", c.Name).With("certificate", fmt.Sprint(c.Certificate))
 	case accounts.Lock, accounts.Unlock:
 		change = directory.SetLocked(c.Name, c.Do == accounts.Lock)
 	case accounts.Remove:
 		change = directory.Remove(c.Name)
 	default:
-		err = fmt.Errorf(`"do" is %.20q: want add, set, lock, unlock or remove: %w`, c.Do, errs.Invalid)
+		err = fmt.Errorf(`"do" is %.20q: want add, set, set_certificate, lock, unlock or remove: %w`, c.Do, errs.Invalid)
 	}
 	if err == nil && c.UnixUser != nil && (c.Do == accounts.Add || c.Do == accounts.Set) {
 		change = directory.All(change, directory.SetUnixUser(c.Name, *c.UnixUser))

@@ -8,22 +8,15 @@ import (
 	"time"
 
 	"mezzo/api/errs"
-	"mezzo/api/lazy"
 	"mezzo/api/mezzo/audit"
 	api "mezzo/api/mezzo/repository"
 )
 
 // The bounds of the settings.
 const (
-	maxBuckets  = 16
-	maxKeys     = 16
-	maxKeep     = 500
-	minEvery    = 10 * time.Second
-	maxEvery    = 366 * 24 * time.Hour
-	maxURLBytes = 250
+	maxBuckets = 16
+	maxKeys    = 16
 )
-
-var validURL = lazy.Regexp(`^s3://[a-zA-Z0-9][a-zA-Z0-9._-]{2,62}(/[a-zA-Z0-9_][a-zA-Z0-9._-]*)*$`)
 
 // checkChange returns an errs.Invalid for a change that is wrong by itself. It removes slashes from the ends of URLs.
 func checkChange(c *api.Change) error {
@@ -36,26 +29,15 @@ func checkChange(c *api.Change) error {
 	case c.Import != "":
 		return api.CheckKey(c.Import)
 	case c.Backups != nil:
-		return checkSchedule(*c.Backups)
+		return c.Backups.Check()
 	case c.Set != nil:
 		c.Set.URL, c.Set.Endpoint = strings.TrimRight(c.Set.URL, "/"), strings.TrimRight(c.Set.Endpoint, "/")
-		if !validURL().MatchString(c.Set.URL) || len(c.Set.URL) > maxURLBytes {
-			return fmt.Errorf("name the bucket as s3://BUCKET or s3://BUCKET/PREFIX, with up to %d letters, digits and . _ - /: %w",
-				maxURLBytes, errs.Invalid)
+		if err := api.CheckURL(c.Set.URL); err != nil {
+			return err
 		}
 		if c.Set.AccessKey == "" || c.Set.SecretKey == "" {
 			return fmt.Errorf("a bucket needs an access key and a secret key: %w", errs.Invalid)
 		}
-	}
-	return nil
-}
-
-func checkSchedule(s api.Schedule) error {
-	if s.EverySeconds != 0 && (s.EverySeconds < int64(minEvery.Seconds()) || s.EverySeconds > int64(maxEvery.Seconds())) {
-		return fmt.Errorf("the time between backups must be from %v to a year: %w", minEvery, errs.Invalid)
-	}
-	if s.Keep < 0 || s.Keep > maxKeep {
-		return fmt.Errorf("the masters can keep from 1 to %d backups: %w", maxKeep, errs.Invalid)
 	}
 	return nil
 }

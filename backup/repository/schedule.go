@@ -179,7 +179,7 @@ func (s *settings) untilBackup(now time.Time, w *watch) time.Duration {
 	good := s.good()
 	switch {
 	case s.every() == 0, w.obstacle != "":
-		return maxEvery
+		return api.MaxEvery
 	case s.Error != "":
 		return untilAfter(now, s.Failed, min(s.every(), 10*time.Second<<min(w.failures, 8)))
 	case s.Due, len(good) == 0:

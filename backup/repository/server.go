@@ -25,21 +25,23 @@ const maxBodyBytes = 64 << 10
 // fetching that key and changing the settings need the same permissions.
 var adminNeeds = []access.Need{{Action: access.ManageAuthority}, {Action: access.ManageAccess}}
 
-// ServeHTTP serves a request for api.Path or api.KeyPath that the master's guard has admitted.
+// ServeHTTP serves a request for api.Path, or a path below it, that the master's guard has admitted.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	var err error
 	switch path := httpserve.Normalize(r.URL.Path, "/master"); {
-	case path != api.Path && path != api.KeyPath:
+	case path != api.Path && path != api.KeyPath && path != api.ComparePath:
 		httpserve.Refuse(w, http.StatusNotFound, "no endpoint at %.200s; /openapi.json lists the paths", path)
 	case path == api.Path && r.Method == http.MethodGet:
 		err = s.serveStatus(w, r)
 	case r.Method != http.MethodPost:
-		allowed := map[string]string{api.Path: "GET, POST", api.KeyPath: "POST"}[path]
+		allowed := map[string]string{api.Path: "GET, POST", api.KeyPath: "POST", api.ComparePath: "POST"}[path]
 		w.Header().Set("Allow", allowed)
 		httpserve.Refuse(w, http.StatusMethodNotAllowed, "expecting %s, not %.20s", allowed, r.Method)
 	case path == api.Path:
 		err = s.serveChange(w, r)
+	case path == api.ComparePath:
+		err = s.serveComparison(w, r)
 	default:
 		err = s.serveKey(w, r)
 	}
@@ -70,7 +72,8 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	st := all.status(time.Now(), s.survey(all))
-	if !s.deps.Guard().Policy().Allows(guard.Caller(r.Context()), access.Need{Action: access.ViewFlags}) {
+	policy, c := s.deps.Guard().Policy(), guard.Caller(r.Context())
+	if !policy.Allows(c, access.Need{Action: access.ViewFlags}) && len(policy.Refusals(c, adminNeeds)) > 0 {
 		st = forMembers(st)
 	}
 	return httpserve.JSON(w, r, st)

@@ -44,7 +44,7 @@ func (s *settings) status(now time.Time, x situation) api.Status {
 		Schedule: s.schedule(), Default: s.isDefault(), Waiting: string(x.obstacle), Error: s.Error, Failed: s.Failed,
 	}}
 	for _, b := range s.Buckets {
-		shown := api.Bucket{URL: b.URL, Endpoint: b.Endpoint, Region: b.Region}
+		shown := api.Bucket{URL: b.URL, Endpoint: b.Endpoint, Region: b.Region, CA: b.CA}
 		if b.URL == s.Current {
 			st.Bucket = &shown
 		} else {

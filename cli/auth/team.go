@@ -34,7 +34,8 @@ Only admins may add and remove teams and members.`,
 		}),
 		teamChangeCommand(d, accounts.Join, &cobra.Command{
 			Use: "join TEAM ACCOUNT...", Short: "Make accounts members of a team", Args: cmdutil.ArgCount("TEAM or ACCOUNT", 2, math.MaxInt),
-			Example: "  mezzo team join payments ci\n  mezzo team join default ann@example.org     # uses single sign-on",
+			Example: "  mezzo team join payments ci\n  mezzo team join default ann@example.org     # uses single sign-on\n" +
+				"  mezzo team join payments group:dev          # all who are in the identity provider's group dev",
 		}),
 		teamChangeCommand(d, accounts.Leave, &cobra.Command{
 			Use: "leave TEAM ACCOUNT...", Short: "Remove members from a team; its services keep running",

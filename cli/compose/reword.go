@@ -34,7 +34,7 @@ func (t *translator) refuseFile(err error, files []types.ConfigFile) {
 		if i := slices.IndexFunc(files, func(f types.ConfigFile) bool { return f.Filename == m[1] }); i >= 0 {
 			content = files[i].Content
 		}
-		line, problem := explainSyntax(syntax, strings.Split(string(content), "\n"))
+		line, problem := ExplainSyntax(syntax, strings.Split(string(content), "\n"))
 		t.refuse("file", "%s line %d: %s", relativeTo(t.dir, m[1]), line, problem)
 		return
 	}
@@ -120,8 +120,8 @@ func explainValue(cause string) string {
 	return cause
 }
 
-// explainSyntax returns the line that a YAML error is about, and what is wrong there.
-func explainSyntax(err *yaml.LoadError, lines []string) (line int, problem string) {
+// ExplainSyntax returns the line that a YAML error is about, and what is wrong there.
+func ExplainSyntax(err *yaml.LoadError, lines []string) (line int, problem string) {
 	line = max(err.Mark.Line, 1)                // where the library gave up
 	start := cmp.Or(err.ContextMark.Line, line) // where the enclosing element starts
 	source := ""

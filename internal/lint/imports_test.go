@@ -85,6 +85,8 @@ var importRules = []importRule{
 		"a bundle has no access to the state of masters and agents, which contains secrets"},
 	{"cli", []string{"client/...", "containerizer/dockerrun", "doctor", "doctor/bundle", "doctor/survey"},
 		"user commands use the public HTTP API alone"},
+	{"cli/clusterfile", []string{"cli/...", "client/...", "access", "access/password"}, "a file is applied through the public HTTP API alone"},
+	{"cli/internal/clusterspec", []string{"access", "cli/internal/amount"}, "a plan makes no requests"},
 	{"cli/internal/output", nil, "formatting makes no requests"},
 	{"cli/masterlog", []string{"cli/internal/...", "client/...", "master/registry", "replog/..."},
 		"the log is read and repaired without a running master"},

@@ -75,6 +75,8 @@ func (s *Server) routes() map[string]http.HandlerFunc {
 		"/password":        Methods(map[string]http.HandlerFunc{"POST": accounts.ChangePassword}),
 		"/acls":            Methods(map[string]http.HandlerFunc{"GET": accounts.ListRules, "POST": accounts.ChangeRules}),
 		"/acls/test":       Methods(map[string]http.HandlerFunc{"POST": accounts.Test}),
+		"/trial":           Methods(map[string]http.HandlerFunc{"POST": accounts.Try}),
+		"/access/groups":   Methods(map[string]http.HandlerFunc{"POST": accounts.RecordGroups}),
 		"/access/files":    Methods(map[string]http.HandlerFunc{"POST": accounts.ImportFiles}),
 		"/access/state":    Methods(map[string]http.HandlerFunc{"POST": accounts.SendState}),
 		"/access/password": Methods(map[string]http.HandlerFunc{"POST": accounts.CheckPassword}),
@@ -99,7 +101,7 @@ var boundedPaths = map[string]bool{
 	"": true, "/assets": true, "/licenses.txt": true,
 	"/join": true, "/renew": true, "/trust": true,
 	// They answer only the cluster's own machines.
-	"/access/files": true, "/access/state": true, "/access/password": true, "/access/change": true,
+	"/access/files": true, "/access/state": true, "/access/password": true, "/access/change": true, "/access/groups": true,
 	// Only the reads of operators have an answer, and they take a turn once they are decoded. Package outbox bounds the streams.
 	"/api/v1": true, "/api/v1/scheduler": true,
 }

@@ -83,6 +83,21 @@ func (t *tenant) fullPowerIndex() (*powers.Index, error) {
 // Release prepares the removal of a team, and returns an errs.Conflict if the team still owns something. Otherwise it forgets the
 // team's events and ended runs, so that a later team of that name does not get them.
 func (set *Set) Release(ctx context.Context, c access.Caller, team string) error {
+	return set.ifOwnsNothing(ctx, c, team, func(one *tenant) error {
+		one.core.Snapshots(time.Now()).Forget()
+		return one.forgetPast(ctx)
+	})
+}
+
+// CheckRelease returns the error that Release would return for what a team owns.
+func (set *Set) CheckRelease(ctx context.Context, c access.Caller, team string) error {
+	return set.ifOwnsNothing(ctx, c, team, func(*tenant) error { return nil })
+}
+
+// ifOwnsNothing calls then with the tenant of a team, unless the team owns something.
+//
+// Errors: errs.Conflict; errs.Unavailable; those of then.
+func (set *Set) ifOwnsNothing(ctx context.Context, c access.Caller, team string, then func(*tenant) error) error {
 	if set.unreadable != nil {
 		return ErrNotLeading
 	}
@@ -122,8 +137,7 @@ func (set *Set) Release(ctx context.Context, c access.Caller, team string) error
 		if len(controller.Owned()) > 0 { // They follow their purged volumes.
 			return fmt.Errorf("the last snapshots of the team %s are being deleted; try again in a moment: %w", team, errs.Unavailable)
 		}
-		controller.Forget()
-		return one.forgetPast(ctx)
+		return then(one)
 	})
 }
 

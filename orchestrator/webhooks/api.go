@@ -14,7 +14,6 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
-	"mezzo/api/lazy"
 	"mezzo/api/limits/bounds"
 	"mezzo/api/limits/intake"
 	"mezzo/api/mezzo/audit"
@@ -26,13 +25,13 @@ import (
 
 const maxBodyBytes = 32 << 10
 
-var validName = lazy.Regexp(`^[a-z0-9][a-z0-9-]{0,39}$`)
-
 // ServeHTTP implements http.Handler. A list needs view_services for the team, and all else manage_services.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	path, t := httpserve.Normalize(r.URL.Path, "/master"), s.current.Load()
-	allowed := map[string]string{api.Path: "GET, POST", api.TestPath: "POST", api.RemovePath: "POST", api.AdoptPath: "POST"}[path]
+	allowed := map[string]string{
+		api.Path: "GET, POST", api.TestPath: "POST", api.RemovePath: "POST", api.AdoptPath: "POST", api.ComparePath: "POST",
+	}[path]
 	lists := path == api.Path && r.Method == http.MethodGet
 	var err error
 	switch {
@@ -48,6 +47,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = t.serveList(w, r)
 	case path == api.Path:
 		err = t.serveAddition(w, r)
+	case path == api.ComparePath:
+		err = t.serveComparison(w, r)
 	default:
 		err = t.serveSelection(w, r, path)
 	}
@@ -114,28 +115,6 @@ func (t *team) show(h *core.Hook) api.Webhook {
 	return shown
 }
 
-// completeAddition checks a, and sets its defaults.
-//
-// Errors: errs.Invalid.
-func completeAddition(a *api.Addition) error {
-	u, err := parseAddress(a.Address)
-	if err != nil {
-		return err
-	}
-	a.Format = cmp.Or(a.Format, defaultFormat(u))
-	if a.Format == api.Heartbeat {
-		a.Name = cmp.Or(a.Name, "heartbeat")
-	}
-	a.Name = cmp.Or(a.Name, "chat")
-	switch {
-	case !slices.Contains([]api.Format{api.Slack, api.Ntfy, api.Heartbeat}, a.Format):
-		return fmt.Errorf("the format must be slack (also for Mattermost), ntfy or heartbeat: %w", errs.Invalid)
-	case !validName().MatchString(a.Name):
-		return fmt.Errorf("the name of a webhook has up to 40 lower-case letters, digits and \"-\": %w", errs.Invalid)
-	}
-	return nil
-}
-
 func (t *term) serveAddition(w http.ResponseWriter, r *http.Request) error {
 	var a api.Addition
 	if err := readBody(w, r, &a); err != nil {
@@ -145,7 +124,7 @@ func (t *term) serveAddition(w http.ResponseWriter, r *http.Request) error {
 	if name == "" {
 		return err
 	}
-	if err := completeAddition(&a); err != nil {
+	if err := a.Complete(); err != nil {
 		return err
 	}
 	if t.deps.SealKey == nil {
@@ -183,6 +162,9 @@ func (t *team) add(ctx context.Context, a *api.Addition) (shown api.Webhook, err
 	err = t.change(func(c *core.Team) error {
 		releases = t.releases
 		if !exists(c) {
+			if a.Replace && c.Hook(a.Name) != nil {
+				return nil
+			}
 			return c.CheckRoom(a.Name)
 		}
 		shown = t.show(c.Hook(a.Name))
@@ -205,6 +187,9 @@ func (t *team) add(ctx context.Context, a *api.Addition) (shown api.Webhook, err
 			return fmt.Errorf("team %s was removed meanwhile: %w", t.name, errs.Conflict)
 		}
 		if !exists(c) {
+			if a.Replace && c.Hook(a.Name) != nil {
+				c.Remove(a.Name)
+			}
 			err = c.Add(time.Now(), h)
 		} else if old := c.Hook(a.Name); old.Show().Stopped != "" {
 			err = t.adopt(ctx, c, old)

@@ -11,14 +11,11 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
-	"mezzo/api/errs"
 	api "mezzo/api/mezzo/webhooks"
 	"mezzo/api/wire/reach"
 	"mezzo/internal/httpcall"
@@ -37,25 +34,6 @@ const (
 	connectTimeout = 5 * time.Second
 	maxHeaderBytes = 64 << 10
 )
-
-// parseAddress returns the URL of a webhook.
-//
-// Errors: errs.Invalid, which does not quote the address.
-func parseAddress(address string) (*url.URL, error) {
-	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
-		return nil, fmt.Errorf("the address must be a URL that begins with https:// or http://: %w", errs.Invalid)
-	}
-	return u, nil
-}
-
-// defaultFormat returns the format for an api.Addition that names none.
-func defaultFormat(u *url.URL) api.Format {
-	if strings.Contains(strings.ToLower(u.Hostname()), "ntfy") {
-		return api.Ntfy
-	}
-	return api.Slack
-}
 
 // newRequest returns the request that brings a message to a receiver.
 func newRequest(ctx context.Context, address, sender string, s *core.Send) (*http.Request, error) {

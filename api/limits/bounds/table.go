@@ -251,6 +251,8 @@ var accountsRows = []row{
 	{text(Line), `UserChange.Secret PasswordChange.Secret PasswordChange.OldSecret Question.Object`},
 	{texts(1000, Name), `UserChange.Teams TeamChange.Members`},
 	{texts(1000, Line), `RuleChange.Objects`},
+	{list(20), `Trial.Secrets`},
+	{list(100_000), `Trial.Changes`},
 }
 
 var repositoryRows = []row{

@@ -41,7 +41,8 @@ var (
 		services.TransferRequest{}, services.TransferCancel{},
 		services.OneOffChange{}, services.QueueDefaults{}, services.Wait{},
 		services.Submission{}, services.Command{}, services.OneOffSubmission{}, services.OneOffKill{}, accounts.UserChange{},
-		accounts.TeamChange{}, accounts.PasswordChange{}, accounts.RuleChange{}, accounts.Question{}, web.Login{},
+		accounts.TeamChange{}, accounts.PasswordChange{}, accounts.RuleChange{}, accounts.Question{}, accounts.Trial{}, web.Login{},
+		repository.Setting{},
 		repository.Change{}, repository.KeyRequest{}, webhooks.Addition{}, webhooks.Selection{}, sites.Upload{}, sites.Release{},
 		enroll.CertRequest{}, enroll.TrustRequest{}, doctor.TrialStep{}, frameworkstate.State{},
 	}

@@ -10,6 +10,7 @@
 //	GET  /acls                        → Rules
 //	POST /acls       RuleChange       → RuleAnswer
 //	POST /acls/test  Question         → Answer
+//	POST /trial      Trial            → TrialResult
 //
 // Callers need the permission manage_access, except to see their own Identity and teams, to ask a Question
 // about themselves, and to change their own password. A change is durable when it is answered. Errors are
@@ -50,6 +51,8 @@ type User struct {
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 
 	Teams []string `json:"teams,omitempty"` // those that it is a member of, sorted
+	// Groups are the groups of the identity provider that give it teams, as of its last sign-on. Teams includes those teams.
+	Groups []string `json:"groups,omitempty"`
 	// UnixUser is the only identity of the account's tasks on the agents' files and on shared storage. It is empty if there is none.
 	UnixUser string `json:"unix_user,omitempty"`
 }
@@ -66,16 +69,20 @@ const (
 	Allow      = "allow"
 	Deny       = "deny"
 	RemoveFile = "remove_file" // removes all rules that came from --acls
+
+	SetCertificate = "set_certificate" // decides whether an account can log in with a certificate
 )
 
 // UserChange changes one account.
 type UserChange struct {
-	Do     string `json:"do"` // Add, Set, Lock, Unlock or Remove
+	Do     string `json:"do"` // Add, Set, SetCertificate, Lock, Unlock or Remove
 	Name   string `json:"name"`
 	Access string `json:"access,omitempty"` // for Add, where the default is "member", and Set
 	// Secret, for Add, has at most 1024 bytes. If it is empty and Certificate is false, the master generates one.
 	Secret      string `json:"secret,omitempty"`
 	Certificate bool   `json:"certificate,omitempty"`
+	// NoSecret, for Add, keeps the master from generating a secret. A PasswordChange can give the account one later.
+	NoSecret bool `json:"no_secret,omitempty"`
 	// Teams, for Add, are the teams that the account joins. If it is null, a framework's account joins none, and any other
 	// joins the cluster's only team. A cluster with several teams then refuses the change.
 	Teams []string `json:"teams"`
@@ -95,14 +102,14 @@ type Teams struct {
 // Team describes a team.
 type Team struct {
 	Name    string   `json:"name"`
-	Members []string `json:"members"` // sorted; null unless the caller is a member, or may manage accounts
+	Members []string `json:"members"` // sorted, with groups as "group:NAME"; null unless the caller is a member, or may manage accounts
 }
 
 // TeamChange adds or removes a team, or changes its members.
 type TeamChange struct {
 	Do      string   `json:"do"` // Add, Remove, Join or Leave
 	Name    string   `json:"name"`
-	Members []string `json:"members,omitempty"` // the accounts that join or leave; Add takes them too
+	Members []string `json:"members,omitempty"` // the accounts, and the groups as "group:NAME", that join or leave; Add takes them too
 	// Reuse, for Add, accepts the name of a removed team or account. The new team gets what that one has left behind.
 	Reuse bool `json:"reuse,omitempty"`
 }

@@ -133,6 +133,8 @@ var operations = map[string][]operation{
 		{"change_password", "POST /password", "Replace the secret of an account", "", "accounts.PasswordChange", "accounts.Secret", 0},
 		{"list_rules", "GET /acls", "List the rules", "", "", "accounts.Rules", 0},
 		{"change_rules", "POST /acls", "Add or remove rules", "", "accounts.RuleChange", "accounts.RuleAnswer", 0},
+		{"try_changes", "POST /trial", "Find out what changes of accounts, teams and rules would do", "", "accounts.Trial",
+			"accounts.TrialResult", 0},
 		{"test_rules", "POST /acls/test", "Ask whether an account may do something", "", "accounts.Question", "accounts.Answer", 0},
 	},
 	"login": {
@@ -162,6 +164,8 @@ var operations = map[string][]operation{
 		{"list_webhooks", "GET /webhooks", "List a team's webhooks, without their addresses", "team", "", "webhooks.List", 0},
 		{"add_webhook", "POST /webhooks", "Give a team a webhook, if its test succeeds", "", "webhooks.Addition", "webhooks.Webhook", 0},
 		{"test_webhook", "POST /webhooks/test", "Send a test to a webhook", "", "webhooks.Selection", "webhooks.List", 0},
+		{"compare_webhook", "POST /webhooks/compare", "Find out whether a webhook has an address", "", "webhooks.Addition",
+			"webhooks.Comparison", 0},
 		{"adopt_webhook", "POST /webhooks/adopt", "Take over a webhook", "", "webhooks.Selection", "webhooks.List", 0},
 		{"remove_webhook", "POST /webhooks/remove", "Remove a webhook", "", "webhooks.Selection", "webhooks.List", 0},
 		{"get_replicas", "GET /log/status", "List the replicas of the masters' log", "", "", "[]masterlog.ReplicaStatus", 0},
@@ -177,6 +181,8 @@ var operations = map[string][]operation{
 		{"get_repository", "GET /repository", "Find out where snapshots go", "", "", "repository.Status", 0},
 		{"change_repository", "POST /repository", "Change where snapshots go, their key, or the schedule of backups", "",
 			"repository.Change", "repository.Status", 0},
+		{"compare_repository", "POST /repository/compare", "Find out whether the bucket has a setting, or could get it", "",
+			"repository.Setting", "repository.Comparison", 0},
 		{"get_repository_key", "POST /repository/key", "Get the key for snapshots", "", "repository.KeyRequest", "repository.Keys", 0},
 	},
 	"uploads": {

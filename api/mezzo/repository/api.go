@@ -10,6 +10,9 @@ const (
 	Path = "/repository" // GET returns a Status; POST takes a Change from an admin, and returns a Status
 	// KeyPath takes a KeyRequest with a POST, and returns Keys.
 	KeyPath = "/repository/key"
+	// ComparePath takes a Setting with a POST from an admin, and returns a Comparison. It saves nothing, but refuses a Setting that
+	// a Change would refuse.
+	ComparePath = "/repository/compare"
 )
 
 // Status says where snapshots go. It has no secrets.
@@ -64,6 +67,12 @@ type Bucket struct {
 	URL      string `json:"url"`                // "s3://BUCKET" or "s3://BUCKET/PREFIX"
 	Endpoint string `json:"endpoint,omitempty"` // "https://HOST[:PORT]", or with http
 	Region   string `json:"region,omitempty"`
+	CA       string `json:"ca,omitempty"` // as in Setting
+}
+
+// Comparison says whether new snapshots go where a Setting says.
+type Comparison struct {
+	Same bool `json:"same"` // the current bucket has this very setting, including its credentials
 }
 
 // KeyStatus describes a key of the cluster.

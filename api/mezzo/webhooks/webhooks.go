@@ -12,6 +12,8 @@ const (
 	TestPath   = "/webhooks/test"   // POST takes a Selection
 	RemovePath = "/webhooks/remove" // likewise
 	AdoptPath  = "/webhooks/adopt"  // likewise; makes the caller the webhook's User
+
+	ComparePath = "/webhooks/compare" // POST takes an Addition, and returns a Comparison; it sends and changes nothing
 )
 
 // MaxPerTeam is how many webhooks a team may have.
@@ -36,6 +38,13 @@ type Addition struct {
 	Address string `json:"address"` // an HTTP or HTTPS URL; no call returns it
 	// Format is by default "ntfy" if the address's host has that word, and otherwise "slack".
 	Format Format `json:"format,omitempty"`
+	// Replace lets the webhook take the place of one with its name. The old one stays if the test fails.
+	Replace bool `json:"replace,omitempty"`
+}
+
+// Comparison says whether a team has the webhook of an Addition.
+type Comparison struct {
+	Same bool `json:"same"` // the webhook with that name has that address
 }
 
 // Selection names one webhook.

@@ -51,7 +51,7 @@ var CommandHints = map[string]string{
 	"image pull": ImageHint, "push": uploadHint, "build": uploadHint,
 	"rm": removeHint, "delete": removeHint, "remove": removeHint, "prune": removeHint, "system": removeHint, "purge": removeHint,
 	"services rm": removeHint, "queue rm": removeHint, "ps rm": removeHint,
-	"create": upHint, "apply": upHint, "deploy": upHint, "rollout": upHint, "update": upHint,
+	"create": upHint, "deploy": upHint, "rollout": upHint, "update": upHint,
 	"compose": upHint, "stack": upHint, "services create": upHint, "services update": upHint,
 	"job": jobsHint, "jobs": jobsHint,
 	"plan": dryRunHint, "diff": dryRunHint,

@@ -8,21 +8,13 @@ import (
 	"strings"
 
 	"mezzo/api/mesos/v1"
+	"mezzo/cli/internal/amount"
 )
-
-// SizeUnits maps each unit suffix to its size in MiB. All units are binary, even KB and MB.
-var SizeUnits = map[string]float64{
-	"": 1, "B": 1.0 / (1 << 20),
-	"K": 1.0 / (1 << 10), "KB": 1.0 / (1 << 10), "KIB": 1.0 / (1 << 10),
-	"M": 1, "MB": 1, "MIB": 1,
-	"G": 1 << 10, "GB": 1 << 10, "GIB": 1 << 10,
-	"T": 1 << 20, "TB": 1 << 20, "TIB": 1 << 20,
-}
 
 // ParseMiB reads "64", "64MiB", "1.5g" as MiB.
 func ParseMiB(flag, text string) (float64, error) {
 	digits := strings.TrimRight(text, "bBiIkKmMgGtT")
-	unit, ok := SizeUnits[strings.ToUpper(text[len(digits):])]
+	unit, ok := amount.SizeUnits[strings.ToUpper(text[len(digits):])]
 	v, err := strconv.ParseFloat(digits, 64)
 	if err != nil || !ok || !(v*unit >= MinAmount && v*unit <= MaxMiB) {
 		return 0, fmt.Errorf("%s %q: want a positive amount like 64 (MiB), 64MiB or 1.5GiB", flag, text)

@@ -42,7 +42,7 @@ func testCommands(t *testing.T, c cluster) {
 	} {
 		ann.Fails(t, "ann may not manage accounts", strings.Fields(line)...)
 	}
-	for _, path := range []string{"/access/files", "/access/state", "/access/password"} { // only for machines, not even for admins
+	for _, path := range []string{"/access/files", "/access/state", "/access/password", "/access/groups"} { // not even for admins
 		if status, text := root.send(t, c.master+path, "{}"); status != http.StatusForbidden {
 			t.Errorf("%s: %d %s", path, status, text)
 		}

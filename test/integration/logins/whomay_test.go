@@ -47,6 +47,7 @@ func TestWhoMay(t *testing.T) {
 	const secret = "chosen-secret"
 	c, dir := start(t, "--agents=2"), t.TempDir()
 	writeFile(t, filepath.Join(dir, "compose.yaml"), whoMayProject)
+	writeFile(t, filepath.Join(dir, "cluster.yaml"), "roles: {}")
 	levels, users := []string{"member", "operator", "admin"}, map[string]native.User{}
 	c.user(t).Must(t, "team", "add", "shop")
 	for level, login := range map[string][]string{"member": {"bob", "--team=shop"}, "operator": {"olga", "--no-team"}, "admin": {"ada", "--no-team"}} {

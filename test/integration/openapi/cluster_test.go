@@ -34,6 +34,7 @@ import (
 	"mezzo/internal/taskstream"
 	"mezzo/internal/testenv"
 	"mezzo/test/harness/native"
+	"mezzo/test/harness/s3"
 )
 
 // betweenMachines are the paths with which masters and agents enroll, share logins, work on snapshots, collect usage and share certificates.
@@ -328,6 +329,7 @@ func (c *checker) useAccounts() {
 	c.expect(http.StatusOK, "POST /password", fmt.Sprintf(`{"name": "vi", "secret": %q}`, secret))
 	c.expect(http.StatusOK, "POST /acls", `{"do": "deny", "principal": "vi", "action": "view_flags"}`)
 	c.expect(http.StatusOK, "POST /acls/test", `{"principal": "vi", "action": "view_flags"}`)
+	c.expect(http.StatusOK, "POST /trial", `{"secrets": [{"name": "vi"}], "changes": [{"team": {"do": "remove", "name": "none"}}]}`)
 	c.expect(http.StatusOK, "POST /teams", `{"do": "add", "name": "payments", "members": ["vi"]}`)
 	c.expect(http.StatusConflict, "POST /teams", `{"do": "add", "name": "payments"}`)
 	c.succeed("GET /teams", "GET /services?team=payments")
@@ -366,6 +368,8 @@ func (c *checker) useCluster(cluster *native.Cluster) {
 	c.expect(http.StatusOK, "POST /repository/key", `{}`)
 	c.expect(http.StatusOK, "POST /repository", `{"unset": true}`)
 	c.expect(http.StatusBadRequest, "POST /repository", `{}`)
+	c.expect(http.StatusOK, "POST /repository/compare",
+		fmt.Sprintf(`{"url": "s3://%s", "endpoint": %q, "access_key": "a", "secret_key": "s"}`, s3.Bucket, s3.Fake(c.t).Endpoint))
 	c.succeed("GET /repository", "GET /webhooks")
 	c.expect(http.StatusBadRequest, "POST /webhooks", `{"address": "http://127.0.0.1:1/"}`)
 	chat := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
@@ -373,6 +377,7 @@ func (c *checker) useCluster(cluster *native.Cluster) {
 	port := chat.URL[strings.LastIndex(chat.URL, ":"):]
 	native.NewUser(c.t, cluster.Master).Must(c.t, "acl", "allow", "team:default", "reach_addresses", "host"+port)
 	c.expect(http.StatusOK, "POST /webhooks", fmt.Sprintf(`{"address": %q}`, chat.URL))
+	c.expect(http.StatusOK, "POST /webhooks/compare", fmt.Sprintf(`{"address": %q}`, chat.URL))
 	c.expect(http.StatusOK, "POST /webhooks/test", `{"name": "chat"}`)
 	c.expect(http.StatusOK, "POST /webhooks/adopt", `{"name": "chat"}`)
 	c.expect(http.StatusOK, "POST /webhooks/remove", `{"name": "chat"}`)

@@ -13,6 +13,14 @@ class AccountsAnswer(TypedDict):
     reason: str
 
 
+class AccountsChange(TypedDict):
+    """Change is one request in a Trial. Exactly one field is set."""
+
+    rule: NotRequired[AccountsRuleChange]
+    team: NotRequired[AccountsTeamChange]
+    user: NotRequired[AccountsUserChange]
+
+
 class AccountsIdentity(TypedDict):
     """Identity describes a caller as the master sees it."""
 
@@ -25,6 +33,14 @@ class AccountsIdentity(TypedDict):
     team: NotRequired[str]
     teams: NotRequired[list[str]]
     unix_user: NotRequired[str]
+
+
+class AccountsOutcome(TypedDict):
+    """Outcome says what would become of a Change."""
+
+    error: NotRequired[str]
+    reason: NotRequired[FailureReason]
+    reserved: NotRequired[str]
 
 
 class AccountsPasswordChange(TypedDict):
@@ -119,11 +135,26 @@ class AccountsToken(TypedDict):
     token: str
 
 
+class AccountsTrial(TypedDict):
+    """Trial asks the leader what some requests would do."""
+
+    changes: NotRequired[list[AccountsChange]]
+    secrets: NotRequired[list[AccountsPasswordChange]]
+
+
+class AccountsTrialResult(TypedDict):
+    """TrialResult has one item for each item of a Trial, in the same order."""
+
+    outcomes: NotRequired[list[AccountsOutcome] | None]
+    same: NotRequired[list[bool] | None]
+
+
 class AccountsUser(TypedDict):
     """User describes an account, without its secret."""
 
     access: NotRequired[str]
     certificate: bool
+    groups: NotRequired[list[str]]
     locked: bool
     name: str
     password: bool
@@ -138,8 +169,9 @@ class AccountsUserChange(TypedDict):
 
     access: NotRequired[str]
     certificate: NotRequired[bool]
-    do: Literal["add", "set", "lock", "unlock", "remove"]
+    do: Literal["add", "set", "set_certificate", "lock", "unlock", "remove"]
     name: str
+    no_secret: NotRequired[bool]
     reuse: NotRequired[bool]
     secret: NotRequired[str]
     teams: NotRequired[list[str] | None]
@@ -519,6 +551,9 @@ class ExportTargets(TypedDict):
     targets: NotRequired[list[str] | None]
 
 
+FailureReason: TypeAlias = 'Literal["invalid", "forbidden", "not_found", "exists", "conflict", "exhausted", "unavailable", "unsupported", "corrupt", "unauthenticated", "untrusted", "no_master", "no_leader", "uncertain", "unconfirmed", "failed", "differs", "interrupted", "unknown"]'
+
+
 class FrameworkstateState(TypedDict):
     """State is the value that one account has stored."""
 
@@ -666,6 +701,7 @@ class RepositoryBackups(TypedDict):
 class RepositoryBucket(TypedDict):
     """Bucket is a place on an S3 server."""
 
+    ca: NotRequired[str]
     endpoint: NotRequired[str]
     region: NotRequired[str]
     url: Literal["s3://BUCKET", "s3://BUCKET/PREFIX"]
@@ -679,6 +715,12 @@ RepositoryChange = TypedDict("RepositoryChange", {
     "set": "NotRequired[RepositorySetting]",
     "unset": "NotRequired[bool]"
 })
+
+
+class RepositoryComparison(TypedDict):
+    """Comparison says whether new snapshots go where a Setting says."""
+
+    same: bool
 
 
 class RepositoryKeyRequest(TypedDict):
@@ -3534,7 +3576,14 @@ class WebhooksAddition(TypedDict):
     address: str
     format: NotRequired[WebhooksFormat]
     name: NotRequired[str]
+    replace: NotRequired[bool]
     team: NotRequired[str]
+
+
+class WebhooksComparison(TypedDict):
+    """Comparison says whether a team has the webhook of an Addition."""
+
+    same: bool
 
 
 class WebhooksDelivery(TypedDict):

@@ -213,6 +213,11 @@ class Operations:
         request = Request("POST", "/repository", body=body)
         return cast('api.RepositoryStatus', self.transport.json(request))
 
+    def compare_repository(self, body: api.RepositorySetting) -> api.RepositoryComparison:
+        """Find out whether the bucket has a setting, or could get it."""
+        request = Request("POST", "/repository/compare", body=body)
+        return cast('api.RepositoryComparison', self.transport.json(request))
+
     def get_repository_key(self, body: api.RepositoryKeyRequest) -> api.RepositoryKeys:
         """Get the key for snapshots."""
         request = Request("POST", "/repository/key", body=body)
@@ -483,6 +488,11 @@ class Operations:
         request = Request("POST", "/teams", body=body)
         return cast('api.AccountsTeam', self.transport.json(request))
 
+    def try_changes(self, body: api.AccountsTrial) -> api.AccountsTrialResult:
+        """Find out what changes of accounts, teams and rules would do."""
+        request = Request("POST", "/trial", body=body)
+        return cast('api.AccountsTrialResult', self.transport.json(request))
+
     def list_users(self) -> api.AccountsUsers:
         """List accounts."""
         request = Request("GET", "/users")
@@ -637,6 +647,11 @@ class Operations:
         """Take over a webhook."""
         request = Request("POST", "/webhooks/adopt", body=body)
         return cast('api.WebhooksList', self.transport.json(request))
+
+    def compare_webhook(self, body: api.WebhooksAddition) -> api.WebhooksComparison:
+        """Find out whether a webhook has an address."""
+        request = Request("POST", "/webhooks/compare", body=body)
+        return cast('api.WebhooksComparison', self.transport.json(request))
 
     def remove_webhook(self, body: api.WebhooksSelection) -> api.WebhooksList:
         """Remove a webhook."""

@@ -1,0 +1,49 @@
+package webhooks
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"mezzo/api/errs"
+	"mezzo/api/lazy"
+)
+
+var validName = lazy.Regexp(`^[a-z0-9][a-z0-9-]{0,39}$`)
+
+// Complete checks a, and sets its defaults.
+//
+// Errors: errs.Invalid, which does not quote the address.
+func (a *Addition) Complete() error {
+	u, err := url.Parse(a.Address)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+		return fmt.Errorf("the address must be a URL that begins with https:// or http://: %w", errs.Invalid)
+	}
+	if strings.Contains(strings.ToLower(u.Hostname()), "ntfy") {
+		a.Format = cmp.Or(a.Format, Ntfy)
+	}
+	a.Format = cmp.Or(a.Format, Slack)
+	if a.Format == Heartbeat {
+		a.Name = cmp.Or(a.Name, "heartbeat")
+	}
+	a.Name = cmp.Or(a.Name, "chat")
+	return cmp.Or(a.Format.Check(), CheckName(a.Name))
+}
+
+// Check returns an errs.Invalid unless f is one of the formats.
+func (f Format) Check() error {
+	if !slices.Contains([]Format{Slack, Ntfy, Heartbeat}, f) {
+		return fmt.Errorf("the format must be slack (also for Mattermost), ntfy or heartbeat: %w", errs.Invalid)
+	}
+	return nil
+}
+
+// CheckName returns an errs.Invalid unless a webhook can have this name.
+func CheckName(name string) error {
+	if !validName().MatchString(name) {
+		return fmt.Errorf("the name of a webhook has up to 40 lower-case letters, digits and \"-\": %w", errs.Invalid)
+	}
+	return nil
+}
