@@ -65,8 +65,9 @@ func TestLatencyLeavesOutUpload(t *testing.T) {
 		t.Errorf("without a body, got %v", got)
 	}
 	x.upload = &upload{body: http.NoBody, limit: time.Hour, stall: time.NewTimer(time.Hour)}
-	_, _ = x.upload.Read(nil) // the body ends now
-	if got := x.latency(); got >= 24*time.Hour {
+	ended := time.Now()
+	_, _ = x.upload.Read(nil) // the body is empty
+	if got := x.latency(); got > time.Since(ended) {
 		t.Errorf("after an upload of a day, got %v", got)
 	}
 }

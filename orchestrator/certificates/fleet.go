@@ -317,6 +317,19 @@ func (f *fleet) requests(host string) sites.Requests {
 	return maps.Clone(f.totals[host])
 }
 
+// requestsByAgent leaves out the proxies that don't serve the current table, because their counts may be those of the name's last owner.
+func (f *fleet) requestsByAgent(host string) map[string]sites.Requests {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	all := map[string]sites.Requests{}
+	for id, m := range f.members {
+		if counts := m.report.Requests[host]; counts != nil && m.Address != "" && m.serial == f.table.serial {
+			all[id] = maps.Clone(counts)
+		}
+	}
+	return all
+}
+
 func (f *fleet) proxies() (all []sites.Proxy) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -108,6 +108,14 @@ func (s *Server) Requests(host string) sites.Requests {
 	return nil
 }
 
+// RequestsByAgent returns the counts of a site's requests as each proxy has last reported them, by agent ID.
+func (s *Server) RequestsByAgent(host string) map[string]sites.Requests {
+	if t := s.current.Load(); t != nil {
+		return t.fleet.requestsByAgent(host)
+	}
+	return nil
+}
+
 // ReadLog returns a part of the log that one agent has for a team's site. The caller must have checked that the user may read it.
 //
 // Errors: errs.NotFound; errs.Unsupported; errs.Unavailable.

@@ -94,6 +94,10 @@ func TestRequestsAreSummed(t *testing.T) {
 	report(a, "first", 10)
 	report(b, "first", 5)
 	testenv.Until(t, "both proxies are counted", func() bool { return c.Requests(local)[200] == 15 })
+	testenv.Until(t, "each proxy has its own count", func() bool {
+		counts := c.RequestsByAgent(local)
+		return counts[a.ID][200] == 10 && counts[b.ID][200] == 5
+	})
 
 	m := &member{}
 	for _, r := range []ingress.Report{
@@ -109,6 +113,12 @@ func TestRequestsAreSummed(t *testing.T) {
 	}
 	c.setNames(Name{Host: local, Team: "bob", InUse: true})
 	testenv.Until(t, "the next team starts from zero", func() bool { return len(c.Requests(local)) == 0 })
+
+	away := &member{Agent: Agent{Address: "away"}, serial: 1, report: ingress.Report{Requests: map[string]sites.Requests{local: {200: 1}}}}
+	later := &fleet{table: &table{serial: 2}, members: map[string]*member{"away": away}}
+	if got := later.requestsByAgent(local); len(got) > 0 {
+		t.Errorf("a proxy with an earlier table shows the next team %v", got)
+	}
 }
 
 func TestLocalRootVouchesOnlyForLocalNames(t *testing.T) {

@@ -33,6 +33,7 @@ type Certificates interface {
 	Wake()
 	Certificate(host string) sites.Certificate
 	Requests(host string) sites.Requests
+	RequestsByAgent(host string) map[string]sites.Requests
 	Proxies() []sites.Proxy
 	ReadLog(ctx context.Context, team, agentID string, q sites.LogQuery) (sites.Log, error)
 	Upload(ctx context.Context, team, host string, chainPEM, keyPEM []byte) error

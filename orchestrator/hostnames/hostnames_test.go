@@ -188,3 +188,5 @@ func TestUnknownIsAProblem(t *testing.T) {
 		}
 	}
 }
+
+func (w *world) RequestsByAgent(string) map[string]sites.Requests { return nil }

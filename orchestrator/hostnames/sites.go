@@ -43,6 +43,11 @@ func (r *Registry) List(teams func(team string) bool) sites.List {
 	return list
 }
 
+// RequestsByAgent returns each agent's own counts of a site's requests, by agent ID.
+func (r *Registry) RequestsByAgent(host string) map[string]sites.Requests {
+	return r.deps.Certificates.RequestsByAgent(host)
+}
+
 // certificateProblems returns a sentence about a certificate, unless that is valid and nothing threatens its renewal.
 func certificateProblems(c sites.Certificate) []string {
 	cause, text := strings.Trim(c.Problem+"; "+c.Next, "; "), "no certificate yet"

@@ -83,14 +83,21 @@ func (h *handler) serveMetrics(w http.ResponseWriter, r *http.Request) (any, err
 	}
 	series := slices.Concat(export.Metrics(all.projects, all.runs), export.VolumeMetrics(all.volumes), export.UnknownMetrics(missing),
 		export.SiteMetrics(all.projects, list.Proxies))
+	if wantsCopies(r) {
+		series = append(series, export.CopiedSiteCounters(all.projects, list.Proxies, h.Names.RequestsByAgent)...)
+	}
 	prom.ServeOnly(w, r, series)
 	return nil, nil
 }
 
+// wantsCopies reports whether a scrape wants the series that another daemon exports too: from a follower those of the leader, and from
+// the leader those of the agents. A Prometheus that scrapes all daemons would count them several times.
+func wantsCopies(r *http.Request) bool { return r.URL.Query().Get("copies") != "none" }
+
 // forward passes a GET to the leader, with the caller's own login.
 func (s *Server) forward(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Query().Get("followers") == "empty" && httpserve.Normalize(r.URL.Path, "/master") == api.MetricsPath {
-		prom.ServeOnly(w, r, nil) // A Prometheus that scrapes all masters would otherwise store each series once for each of them.
+	if !wantsCopies(r) && httpserve.Normalize(r.URL.Path, "/master") == api.MetricsPath {
+		prom.ServeOnly(w, r, nil)
 		return
 	}
 	leader := s.deps.Leader()

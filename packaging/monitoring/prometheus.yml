@@ -19,7 +19,7 @@ scrape_configs:
     basic_auth: *login
     tls_config: *tls
     metrics_path: /services/metrics
-    params: {team: ["*"], mezzo_key: [none], followers: [empty]} # only the leader has series, and no master redirects
+    params: {team: ["*"], mezzo_key: [none], copies: [none]} # no master redirects, or repeats another daemon's series
     static_configs: *masters
   # The metrics of all teams' services. docs/operation/scraping.md explains this job, and the permission that it needs.
   - job_name: mezzo-replicas

@@ -111,6 +111,10 @@ func testIncident(t *testing.T, c *cluster, p prometheus) *incident {
 	}
 	in.team.Succeeds("mezzo services", "overdue", "has been active since")
 	in.checkSiteCounters(t)
+	in.Until("a follower repeats the agent's counter", func() bool {
+		text := in.scrape("eng", netns.Without(in.Masters, in.Leader())[0], "/services/metrics?mezzo_key=none")
+		return regexp.MustCompile(`\nmezzo_site_requests_total\{agent="a1",.*code="500".*\} 8\n`).MatchString(text)
+	})
 	for user, want := range map[string]bool{"eng": true, "bob": false} {
 		if text := c.scrape(user, c.agent(), "/metrics"); text == "" || strings.Contains(text, "shop.localhost") != want {
 			t.Errorf("%s should see the site's series: %v\n%s", user, want, text)
