@@ -1,9 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"net/url"
 
+	"mezzo/api/errs"
 	"mezzo/api/mezzo/audit"
 )
 
@@ -11,5 +14,8 @@ import (
 func (c *Client) Audit(ctx context.Context, query url.Values) (*audit.Page, error) {
 	page := &audit.Page{}
 	err := c.Do(ctx, Request{Path: audit.Path, Query: query}, page)
+	if errors.Is(err, errs.NotFound) {
+		err = cmp.Or(c.RequireCurrent(ctx, "has no audit trail"), err)
+	}
 	return page, err
 }

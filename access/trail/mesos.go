@@ -14,6 +14,8 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/mezzo/audit"
+	"mezzo/api/mezzo/registrylogin"
+	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/teams"
 )
 
@@ -105,14 +107,14 @@ func OfMasterCall(call *master.Call, cluster access.Cluster, policy *access.Poli
 	case master.Call_STOP_MAINTENANCE:
 		return ofMachines("stop-maintenance", call.GetStopMaintenance().GetMachines())
 	case master.Call_PUT_SECRET:
-		return one(Owned(audit.Do("put", "secret", call.GetPutSecret().GetName()), call.GetPutSecret().GetPrincipal()))
+		return one(ofSecret("put", call.GetPutSecret().GetName(), call.GetPutSecret().GetPrincipal()))
 	case master.Call_PUT_SECRETS:
 		for _, put := range call.GetPutSecrets() {
-			all = append(all, Owned(audit.Do("put", "secret", put.GetName()), put.GetPrincipal()))
+			all = append(all, ofSecret("put", put.GetName(), put.GetPrincipal()))
 		}
 	case master.Call_REMOVE_SECRET:
 		c := call.GetRemoveSecret()
-		return one(Owned(audit.Do("remove", "secret", c.GetName()), c.GetPrincipal()).With("force", c.GetForce()))
+		return one(ofSecret("remove", c.GetName(), c.GetPrincipal()).With("force", c.GetForce()))
 	case master.Call_ROTATE_AUTHORITY:
 		return one(audit.Do("rotate", "authority", "").With("skip_silent", call.GetRotateAuthority().GetSkipSilent()))
 	case master.Call_REVOKE_MACHINE:
@@ -153,6 +155,17 @@ func OfSchedulerCall(call *scheduler.Call, principal string) (a audit.Action, ok
 	default:
 		return a, call.GetType() == scheduler.Call_TEARDOWN
 	}
+}
+
+// ofSecret describes a change of a secret. It names a project's variable and a registry's login as their commands do.
+func ofSecret(verb, name, principal string) audit.Action {
+	a := audit.Do(verb, "secret", name)
+	if project, variable, ok := spec.ParseVariableSecret(name); ok {
+		a = audit.Do(verb, "variable", project+"/"+variable)
+	} else if registry := registrylogin.OfSecret(name); registry != "" {
+		a = audit.Do(verb, "registry-login", registry)
+	}
+	return Owned(a, principal)
 }
 
 func machineNames(machines []*v1.MachineID) (names []string) {
