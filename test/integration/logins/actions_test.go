@@ -67,6 +67,10 @@ func TestEveryActionIsDeniedEverywhere(t *testing.T) {
 	all.addFrameworks(t, c)
 	all.addServices(c)
 	all.addBackups(c)
+	const replica = "?team=default&project=p&service=s&replica=1"
+	scrape := access.Path{Need: access.Need{Action: access.ScrapeMetrics}}
+	all.addPaths("master", c.master, map[string]access.Path{"/services/scrape-targets": scrape, "/services/scrape" + replica: scrape})
+	all.addPaths("agent", c.agent, map[string]access.Path{"/task/metrics" + replica: scrape})
 	all.add(access.RegisterAgents, "master link", func(t *testing.T, _ victim) { checkAgentRefused(t, c) })
 	all.add(access.ReachAddresses, "mezzo acl test", func(t *testing.T, v victim) { // test/integration/network checks what tasks reach
 		c.user(t).Fails(t, v.rule, "acl", "test", v.name, "reach_addresses", "192.0.2.1")

@@ -45,6 +45,7 @@ networks:
 `
 
 // blogFile has the same names, and services that declare the port of the other team's task, of the machine, and of nothing.
+// One never answers.
 var blogFile = `
 x-base: &base {image: IMAGE, stop_grace_period: 0s, entrypoint: [sleep, "1000"], deploy: {update_config: {monitor: 100ms}}}
 services:
@@ -55,6 +56,7 @@ services:
   neighbour: {<<: *base, network_mode: host, labels: {prometheus.io/port: 9200}}
   machine: {<<: *base, network_mode: host, labels: {prometheus.io/port: 9300}}
   closed: {<<: *base, labels: {prometheus.io/port: 9300}}
+  hung: {<<: *base, entrypoint: [sh, -c, 'cd /tmp; mkfifo metrics; exec httpd -f'], labels: {prometheus.io/port: 80}}
 `
 
 const waitingFile = `
@@ -93,8 +95,8 @@ func TestTwoTeams(t *testing.T) {
 		both := []prometheus{c.startPrometheus(c.Client, account, ""), c.startPrometheus(outside, account, "?via=leader")}
 		c.await(deployments...)
 		want := []string{
-			"blog/app/closed.1 0", "blog/app/machine.1 0", "blog/app/neighbour.1 0", "blog/app/web.1 1", "blog/big/nowhere.1 0",
-			"shop/app/hosted.1 1", "shop/app/web.1 1", "shop/app/web.2 1",
+			"blog/app/closed.1 0", "blog/app/hung.1 0", "blog/app/machine.1 0", "blog/app/neighbour.1 0", "blog/app/web.1 1",
+			"blog/big/nowhere.1 0", "shop/app/hosted.1 1", "shop/app/web.1 1", "shop/app/web.2 1",
 		}
 		for _, p := range both {
 			p.await(`up{job="mezzo-replicas"}`, want...)
@@ -137,7 +139,8 @@ func (c cluster) testPermission(account, shop, blog netns.Shell) {
 		c.expect(blog, at+web, http.StatusForbidden, "not a member")
 		c.expect(netns.Shell{Name: "prometheus", Secret: "wrong"}, at+web, http.StatusUnauthorized, "")
 	}
-	if list := c.expect(blog, follower+"/services/scrape-targets?via=lb.example:443", http.StatusOK, `["lb.example:443"]`); strings.Contains(list, "shop") {
+	list := c.expect(blog, follower+"/services/scrape-targets?via=lb.example:443", http.StatusOK, `["lb.example:443"]`)
+	if strings.Contains(list, "shop") {
 		c.t.Errorf("a member sees another team's targets: %s", list)
 	}
 	c.expect(blog, follower+"/services/scrape-targets?team=shop", http.StatusForbidden, "")
