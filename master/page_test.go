@@ -56,6 +56,8 @@ func TestRelayWithoutCertificates(t *testing.T) {
 		{"ads", "a", "/task/log?task=t", "403 " + refusal + "the agent can't identify you"},
 		{"web", "w", "/task/exec", "403 " + refusal + "the agent can't identify you"},
 		{"web", "w", "/task/terminal", "403 " + refusal + "the agent can't identify you"},
+		{"web", "w", "/task/container/files", "403 " + refusal + "the agent can't identify you"},
+		{"web", "w", "/task/container/file", "403 " + refusal + "the agent can't identify you"},
 		{"web", "w", "/api/v1", "403 " + refusal + "the agent can't identify you"},
 		{"web", "w", "/../state", "404 " + refusal + "no endpoint"},
 	} {
