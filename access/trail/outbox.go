@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
-	"math/rand/v2"
 	"os"
 	"sync"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/audit"
 	"mezzo/internal/atomicfile"
+	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
 	"mezzo/internal/supervise"
 )
@@ -150,7 +150,7 @@ func (o *Outbox) await(end uint64, wait time.Duration) bool {
 // Run sends records until ctx ends, and then writes the rest to the file.
 func (o *Outbox) Run(ctx context.Context) {
 	defer o.writeFile()
-	for failures := 0; ctx.Err() == nil; {
+	for retry := liveness.NewRetry(backoff.Cluster); ctx.Err() == nil; {
 		var batch []audit.Record
 		var hasOmissions bool
 		supervise.Locked(&o.mu, func() {
@@ -165,11 +165,10 @@ func (o *Outbox) Run(ctx context.Context) {
 			timeout = time.After(omissionInterval / 2)
 		case len(batch) == 0:
 		case o.send(ctx, batch):
-			failures = 0
+			retry = liveness.NewRetry(backoff.Cluster)
 			continue
 		default:
-			failures++
-			timeout, wake = time.After(backoff.Cluster.Wait(failures, rand.Float64())), o.retry
+			timeout, wake = time.After(retry.Next()), o.retry
 		}
 		o.writeFile() // removes it if the queue is empty
 		select {
