@@ -26,7 +26,7 @@ import (
 // Commands returns the commands that need only d. A program passes the subcommands of `mezzo admin` that need more, such as
 // cluster.BackupCommand.
 func Commands(d Deps, admin ...*cobra.Command) []*cobra.Command {
-	return []*cobra.Command{
+	return resolveNames(d,
 		with(cluster.AdminCommand(d), admin...),
 		with(auth.TeamCommand(d), role.UsageCommand(d), webhook.Command(d)),
 		with(auth.ContextCommand(d), auth.KubeconfigCommand(d)),
@@ -49,7 +49,7 @@ func Commands(d Deps, admin ...*cobra.Command) []*cobra.Command {
 		volume.RecoverCommand(d), volume.Command(d),
 		selftest.Command(d),
 		site.Command(d),
-	}
+	)
 }
 
 // Frequent returns the command with that name if scripts often call it in a loop, and otherwise nil. Such a command works without the
@@ -57,11 +57,11 @@ func Commands(d Deps, admin ...*cobra.Command) []*cobra.Command {
 func Frequent(d Deps, name string) *cobra.Command {
 	switch name {
 	case "ps":
-		return task.PsCommand(d)
+		return resolveNames(d, task.PsCommand(d))[0]
 	case "logs":
-		return logs.Command(d)
+		return resolveNames(d, logs.Command(d))[0]
 	case "exec":
-		return task.ExecCommand(d)
+		return resolveNames(d, task.ExecCommand(d))[0]
 	}
 	return nil
 }

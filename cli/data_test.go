@@ -294,7 +294,7 @@ func TestRemoveNeedsTheList(t *testing.T) {
 func TestListCopies(t *testing.T) {
 	c := newDataCluster(t, volumesWithCopies)
 	c.set(master.Call_GET_STATE, `{"type":"GET_STATE"}`)
-	list := strings.Join(strings.Fields(c.run("volumes").stdout+c.run("describe", "volume", "db").stdout), " ")
+	list := strings.Join(strings.Fields(c.run("volumes").stdout+c.run("describe", "volume", "db", "--team=ann").stdout), " ")
 	for _, want := range []string{
 		"Former names: pg", "host1 db ann second copy", "host1 stray ann unclaimed", "db@7 ann deleted - - - can be undeleted until 2027-01-20",
 		"Data: d1, generation 3", "shop/db all replicas /data writes up",

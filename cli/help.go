@@ -76,9 +76,9 @@ var allCommands = []struct {
 var whoMay = map[string][]string{
 	"Only an operator or an admin can run this command.": {
 		"agents deactivate", "agents reactivate", "drain", "roles quota rm", "roles quota set", "roles weights set", "admin replog status",
-		"sites release", "audit",
+		"recover", "sites release", "audit",
 	},
-	"Only an admin can run this command, or an operator who is a member of the team.":    {"recover", "volumes return"},
+	"Only an admin can run this command, or an operator who is a member of the team.":    {"volumes return"},
 	"Only an admin gets all checks of a cluster, and only root gets those of a machine.": {"doctor"},
 	"Only an admin can run this command.": {
 		"acl allow", "acl deny", "acl ls", "acl rm", "agents rm", "admin authority revoke", "admin authority rotate",

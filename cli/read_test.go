@@ -428,14 +428,14 @@ func TestExactMatchWins(t *testing.T) {
 	 "completed_tasks":[`+task("db-1", "db", "FAILED")+`,`+task("web-a", "web", "FAILED")+`]}}}`)
 	c.set(master.Call_GET_FRAMEWORKS, `{"get_frameworks":{"frameworks":[`+strings.ReplaceAll(waitingFramework, "services-1", "services-20")+`],
 	 "completed_frameworks":[`+strings.ReplaceAll(waitingFramework, "services-1", "services-2")+`]}}`)
-	for _, line := range []string{"kill -d db-1", "kill -d db", "kill -d web-a", "frameworks teardown services-2"} {
+	for _, line := range []string{"kill -d db-1", "kill -d db --team=eng/web", "kill -d web-a", "frameworks teardown services-2"} {
 		if r := c.run(strings.Fields(line)...); r.err == nil || !strings.Contains(r.err.Error(), "has ended") {
 			t.Errorf("%s: error %v, stdout %q; want an error that it has ended", line, r.err, r.stdout)
 		}
 	}
 	// Without an exact match, a prefix selects the active task.
-	wantOutput(t, c.run("kill", "-d", "db-"), "db-10\tRUNNING\n")
-	wantOutput(t, c.run("kill", "-d", "web"), "web-aaaaaa\tKILLED\n") // an ended and a waiting task are named "web"; the latter wins
+	wantOutput(t, c.run("kill", "-d", "db-", "--team=eng/web"), "db-10\tRUNNING\n")
+	wantOutput(t, c.run("kill", "-d", "web", "--team=eng/web"), "web-aaaaaa\tKILLED\n") // of an ended and a waiting "web", the latter wins
 }
 
 func TestPsShowsProgress(t *testing.T) {

@@ -80,7 +80,7 @@ web-aaaaaa  WAITING  10s  1     32MiB  -      `+tc.want+"\n")
 			t.Errorf("%s: %v", verb, r.err)
 		}
 	}
-	wantOutput(t, c.run("kill", "web"), "web-aaaaaa\tKILLED\n")
+	wantOutput(t, c.run("kill", "web", "--team=eng/web"), "web-aaaaaa\tKILLED\n")
 	if kill := <-c.kills; kill.ID != "web-aaaaaa" || kill.Team != "eng/web" {
 		t.Errorf("got %+v, want a kill of the job", kill)
 	}

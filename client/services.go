@@ -44,6 +44,18 @@ func (s *Services) Oversized(ctx context.Context, team string) (*services.Oversi
 	return complete(fetch[services.OversizedList](ctx, s.c, Request{Path: services.OversizedPath, Query: query(services.Scope{Team: team})}))
 }
 
+// Owners returns the teams that have one of some names, as far as the caller may see them.
+func (s *Services) Owners(ctx context.Context, n services.Names) (*services.Owners, error) {
+	q := url.Values{"project": {n.Project}, "data": {n.Data}, "service": {n.Service}, "job": {n.Job}, "volume": {n.Volume}, "site": {n.Site}}
+	return fetch[services.Owners](ctx, s.c, Request{Path: services.OwnersPath, Query: q})
+}
+
+// Queues returns the beginning of the queue of each team that the caller may see.
+func (s *Services) Queues(ctx context.Context) (*services.Queues, error) {
+	q := query(services.Scope{Team: services.AllTeams})
+	return complete(fetch[services.Queues](ctx, s.c, Request{Path: services.OneOffQueuesPath, Query: q}))
+}
+
 // Plan returns what Submit would change.
 func (s *Services) Plan(ctx context.Context, sub *services.Submission) (*services.Plan, error) {
 	return fetch[services.Plan](ctx, s.c, Request{Path: services.PlanPath, JSON: sub, Repeatable: true})

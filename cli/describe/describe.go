@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -99,7 +100,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		if len(wanted) == 1 {
 			return err
 		}
-		return fmt.Errorf("%q: no service, task or agent of that name:\n  %s", ref, strings.Join(problems, "\n  "))
+		return failure.NotFound.Errorf("%q: no service, task or agent of that name:\n  %s", ref, strings.Join(problems, "\n  "))
 	})
 }
 
@@ -176,6 +177,7 @@ func (x *describer) task(ctx context.Context, ref string, l *views.Lookup) (err 
 			return x.arrayOr(ctx, err)
 		}
 	}
+	resolve.NoteTeam(x.op, l, ref)
 	t, err := resolve.TaskOf(l, ref, true /* includeEnded */)
 	switch {
 	case errors.As(err, new(*resolve.WaitingError)) && l.Reconnecting == 0:

@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
 	"mezzo/client"
 )
 
@@ -31,7 +33,9 @@ func (x *describer) volume(ctx context.Context, o *cmdutil.Options, name string)
 	case len(found) == 0 && renamed >= 0:
 		return fmt.Errorf("%s; use that name", services.Renamed(name, list.Items[renamed].Name))
 	case len(found) == 0:
-		return fmt.Errorf("volume %q: no such volume. %s", name, cmp.Or(list.Incomplete, "`mezzo volumes` lists them"))
+		return failure.NotFound.Errorf("volume %q: no such volume. %s", name, cmp.Or(list.Incomplete, "`mezzo volumes` lists them"))
+	case team == "" && x.op.ChosenTeam() == "" && found[0].Team != "":
+		return resolve.NoTeamError(name)
 	case len(found) > 1:
 		return fmt.Errorf("%d volumes are named %q; `mezzo volumes --filter %s -o json` shows all", len(found), name, output.ShellWord(name))
 	case x.json:

@@ -19,6 +19,7 @@ import (
 	"mezzo/cli/builder"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
 	"mezzo/client/push"
 	"mezzo/internal/bundle"
 )
@@ -286,7 +287,7 @@ The command refuses to remove a tag that a service of your team uses, unless you
 			removed, err := c.Remove(ctx, img, *force)
 			switch {
 			case errors.Is(err, errs.NotFound):
-				return fmt.Errorf("remove %s: there is no such upload; `mezzo image ls` lists them", img)
+				return resolve.Missing(arg, fmt.Errorf("remove %s: there is no such upload; `mezzo image ls` lists them", img))
 			case err != nil:
 				return fmt.Errorf("remove %s: %w", img, err)
 			case removed.InUse:

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/views"
@@ -71,7 +72,7 @@ func (l *logPrinter) selectServices(ctx context.Context, first *resolve.Selectio
 			}
 		}
 		if s == nil {
-			return nil, fmt.Errorf("%q is not a service; name one task, or several services: `mezzo services` lists them", ref)
+			return nil, failure.NotFound.Errorf("%q is not a service; name one task, or several services: `mezzo services` lists them", ref)
 		}
 		all = append(all, *s)
 	}

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mezzo/api/errs"
-	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/sites"
 	"mezzo/cli/internal/output"
 	"mezzo/cli/internal/resolve"
@@ -43,7 +43,7 @@ type siteReader struct {
 
 // printSites implements `mezzo logs --requests` and --errors.
 func (l *logPrinter) printSites(ctx context.Context, refs []string, onlyErrors, follow, asJSON bool) error {
-	list, err := l.op.Client.Sites(ctx, services.AllTeams)
+	list, err := l.op.Client.Sites(ctx, "")
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (l *logPrinter) selectSites(ctx context.Context, all []sites.Site, refs []s
 			}
 		}
 		if len(found) == 0 {
-			return nil, fmt.Errorf("%q is neither a site, nor a service or project with one; `mezzo sites` lists the sites", ref)
+			return nil, failure.NotFound.Errorf("%q is neither a site, nor a service or project with one; `mezzo sites` lists the sites", ref)
 		}
 		selected = append(selected, found...)
 	}

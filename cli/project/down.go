@@ -90,6 +90,9 @@ For seven days, mezzo volumes undelete can restore a deleted volume. Until then 
 		if unknown != nil && (!volumes || !errors.Is(unknown, resolve.ErrUnknown)) {
 			return unknown
 		}
+		if unknown != nil && catalog.NoTeam {
+			return unknown
+		}
 		if err := wait.check(ctx, op); err != nil {
 			return err
 		}
@@ -99,6 +102,11 @@ For seven days, mezzo volumes undelete can restore a deleted volume. Until then 
 		x := &deletion{d: d, op: op, project: scope.Project, how: how}
 		if volumes {
 			if err := x.prepare(ctx, load, d.Keyboard != nil && !yes); err != nil {
+				return err
+			}
+		}
+		if unknown != nil && !x.hasVolumes {
+			if err := resolve.CheckElsewhere(ctx, op, o, resolve.ProjectData, scope.Project); err != nil {
 				return err
 			}
 		}
@@ -152,9 +160,10 @@ type deletion struct {
 	project string
 	how     volume.Removal
 
-	wanted    bool              // prepare has succeeded
-	file      *compose.Result   // the project's Compose file; nil if there is none here
-	confirmed []services.Volume // what the user has agreed to; nil if the command has not asked
+	hasVolumes bool              // prepare has found some, even if it keeps them
+	wanted     bool              // prepare has succeeded
+	file       *compose.Result   // the project's Compose file; nil if there is none here
+	confirmed  []services.Volume // what the user has agreed to; nil if the command has not asked
 }
 
 // prepare says which volumes will be deleted, and asks if ask is set. It changes nothing.
@@ -174,7 +183,7 @@ func (x *deletion) prepare(ctx context.Context, load compose.Options, ask bool) 
 	if err != nil {
 		return err
 	}
-	x.wanted = true
+	x.wanted, x.hasVolumes = true, len(list.Volumes) > 0
 	doomed := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return !x.deletes(v) })
 	if ask {
 		x.confirmed = append([]services.Volume{}, doomed...)

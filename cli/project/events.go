@@ -126,6 +126,8 @@ func eventScope(ctx context.Context, op *cmdutil.Operator, c *resolve.Catalog, r
 	s, err := c.FindWhole(ref)
 	if err == nil {
 		return s.Scope(), nil
+	} else if c.NoTeam {
+		return services.Scope{}, err
 	}
 	var scope services.Scope
 	scope.Project, scope.Service, _ = strings.Cut(ref, "/")

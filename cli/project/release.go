@@ -34,11 +34,16 @@ func ReleasesCommand(d cmdutil.Deps) *cobra.Command {
 			scope.Project = resolve.LocalProject(ctx, d)
 		}
 		list, err := op.Services().Releases(ctx, scope)
+		if err == nil && len(list.Releases)+len(args) == 0 {
+			err = resolve.CheckElsewhere(ctx, op, o, resolve.Project, scope.Project)
+		}
 		switch {
 		case cmdutil.WarnIfIncomplete(op, err) != nil:
 			return err
 		case err == nil && len(list.Releases) == 0 && len(args) > 0:
-			return fmt.Errorf("project %s is not up; `mezzo services` lists those that are", scope.Project)
+			return resolve.NotUpError(scope.Project)
+		case list.NoTeam && scope.Project != "" && len(list.Releases) > 0:
+			return resolve.NoTeamError(scope.Project)
 		case o.JSON():
 			return op.PrintAny(list)
 		case len(list.Releases) == 0:

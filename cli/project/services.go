@@ -2,7 +2,6 @@ package project
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,6 +9,7 @@ import (
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
 )
 
 // ServicesCommand returns `mezzo services`.
@@ -39,11 +39,17 @@ A second table shows their sites, with certificates and requests.
 		case cmdutil.WarnIfIncomplete(op, err) != nil || err != nil && len(status.Projects) == 0 && !o.JSON():
 			return err
 		case err == nil && len(status.Projects) == 0 && scope.Project != "":
-			return fmt.Errorf("project %s is not up; `mezzo services` lists those that are%s", scope.Project, otherTeamsHint(ctx, op, scope.Project))
+			return resolve.NotUpError(scope.Project)
+		case status.NoTeam && scope.Project != "":
+			return resolve.NoTeamError(scope.Project)
 		case o.JSON():
 			return op.PrintAny(status)
 		case len(status.Projects) == 0:
-			op.Progress("no services; `mezzo up` runs those of a Compose file%s", otherTeamsHint(ctx, op, ""))
+			op.Progress("no services; `mezzo up` runs those of a Compose file")
+			scope.Team = services.AllTeams
+			if all, err := op.Services().StatusWith(ctx, *scope, -1, 1); err == nil && len(all.Projects) > 0 {
+				op.Progress("--all lists those of other teams")
+			}
 			return nil
 		}
 		for _, p := range status.Projects {
@@ -54,17 +60,4 @@ A second table shows their sites, with certificates and requests.
 		severalTeams := status.Projects[0].Team != status.Projects[len(status.Projects)-1].Team
 		return output.PrintServices(d.Stdout, status.Projects, everyone || severalTeams, d.HasColour())
 	})
-}
-
-// otherTeamsHint returns the end of a message about an empty list: the teams that have services, or that project.
-func otherTeamsHint(ctx context.Context, op *cmdutil.Operator, project string) string {
-	status, err := op.Services().Status(ctx, services.Scope{Team: services.AllTeams, Project: project})
-	if err != nil || len(status.Projects) == 0 {
-		return ""
-	}
-	var names []string
-	for _, p := range status.Projects {
-		names = append(names, "team "+p.Team)
-	}
-	return "; `mezzo services --all` lists those of " + output.DistinctText(names)
 }

@@ -88,7 +88,7 @@ func TestFindService(t *testing.T) {
 	}}
 	for ref, want := range map[string]string{
 		"": "blog", "web": "blog/web", "cache": "shop/cache", "shop/web": "shop/web", "shop": "shop", "blog": "shop/blog", "blog/": "blog",
-		"cache.2": "shop/cache", "db": "shop/db, wiki/db; use one", "wiki": "choose one with --team", "cahce": "did you mean cache?",
+		"cache.2": "shop/cache", "db": "shop/db, wiki/db; use one", "wiki": "choose the team of wiki", "cahce": "did you mean cache?",
 		"gone/": "project gone is not up",
 	} {
 		s, err := c.Find(ref)

@@ -13,6 +13,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/registrylogin"
 	"mezzo/api/mezzo/teams"
 	"mezzo/cli/internal/cmdutil"
@@ -129,7 +130,7 @@ func removeCommand(d cmdutil.Deps) *cobra.Command {
 		remove := &master.Call_RemoveSecret{Name: new(registrylogin.SecretName(registry))}
 		_, err = op.Call(ctx, &master.Call{Type: master.Call_REMOVE_SECRET.Enum(), RemoveSecret: remove})
 		if errors.Is(err, errs.NotFound) {
-			return fmt.Errorf("your team has no credentials for %s; `mezzo image registry ls` lists its registries", registry)
+			return failure.NotFound.Errorf("your team has no credentials for %s; `mezzo image registry ls` lists its registries", registry)
 		}
 		return err
 	})

@@ -48,6 +48,9 @@ func queueHistoryCommand(d cmdutil.Deps) *cobra.Command {
 			if _, scope, err := resolve.ProjectJobs(ctx, d, op, filter.Name); err == nil && scope.Service != "" {
 				return fmt.Errorf("%s/%s is a job of a Compose file; `mezzo queue %[1]s/%[2]s` lists its runs", scope.Project, scope.Service)
 			}
+			if err := resolve.CheckElsewhere(ctx, op, o, resolve.AnyJob, filter.Name); err != nil {
+				return err
+			}
 		}
 		if o.JSON() {
 			return op.PrintAny(h)

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/readable"
@@ -36,13 +37,18 @@ func QueueCommand(d cmdutil.Deps) *cobra.Command {
 			"Name an array to see its command, its progress and its elements, the failed ones first. Name a job of a Compose file,\n" +
 			"as JOB or PROJECT/JOB, to list its runs.\n\n" + resolve.JobNaming,
 		Example: "  id=$(mezzo run -d --upload --array 100 python:3.12 python train.py)\n" +
-			"  mezzo run -d --after $id busybox:1.36 echo done\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id\n  mezzo queue shop/backup",
+			"  mezzo run -d --after $id busybox:1.36 echo done\n  mezzo queue\n  mezzo queue $id\n  mezzo queue wait $id\n" +
+			"  mezzo queue shop/backup\n  mezzo queue --all",
 		Args: cmdutil.ArgCount("", 0, 1), ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.AllJobNames),
 	}
 	limit := cmd.Flags().Uint("limit", 20, "list at most this `number` of an array's failed, running, waiting and succeeded elements each;\n"+
 		"0 lists up to 1000 in all, as -o json does by default")
+	all := cmdutil.AddAllTeamsFlag(cmd)
 	cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		l, err := loadQueue(ctx, d, op, append(args, "")[0])
+		if *all && len(args) > 0 {
+			return failure.Invalid.Errorf("--all lists the jobs of all teams, so name no job; a name is found in other teams without it")
+		}
+		l, err := loadQueue(ctx, d, op, output.OrEmpty(o.ListsAllTeams(*all), services.AllTeams), append(args, "")[0])
 		if err != nil {
 			return err
 		}
@@ -71,6 +77,7 @@ type listing struct {
 	ProjectJobs []projectJob   `json:"project_jobs"`
 	Runs        []services.Run `json:"runs"` // of ProjectJobs, the newest first
 
+	team                          string // services.AllTeams for --all, and otherwise empty
 	hasOneOff, hasJob, hasProject bool   // what the user's argument has named
 	next                          string // the next steps after the failure of the one-off job that it has named
 }
@@ -93,9 +100,9 @@ type projectJob struct {
 	services.Service
 }
 
-// loadQueue reads the jobs that ref means, or all jobs of the team if ref is empty.
-func loadQueue(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref string) (*listing, error) {
-	l := &listing{Queue: services.Queue{Jobs: []services.OneOff{}}, ProjectJobs: []projectJob{}, Runs: []services.Run{}}
+// loadQueue reads the jobs that ref means, or all jobs of the team if ref is empty. team is as in listing.
+func loadQueue(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, team, ref string) (*listing, error) {
+	l := &listing{Queue: services.Queue{Jobs: []services.OneOff{}}, ProjectJobs: []projectJob{}, Runs: []services.Run{}, team: team}
 	oneOffErr := l.loadOneOffs(ctx, op, ref)
 	if oneOffErr != nil && client.StatusOf(oneOffErr)/100 != 4 {
 		return nil, oneOffErr
@@ -111,7 +118,7 @@ func loadQueue(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref st
 	case ref == "" && (!hasNoTeam || projectErr != nil):
 		return nil, oneOffErr
 	case ref == "":
-		op.Progress("to list the jobs of `mezzo run` too, choose a team with --team")
+		op.Progress("to list the jobs of `mezzo run` too, choose a team with --team, or add --all")
 	case errors.Is(projectErr, resolve.ErrUnknown) && !hasNoTeam:
 		return nil, oneOffErr
 	case projectErr != nil:
@@ -121,6 +128,9 @@ func loadQueue(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref st
 }
 
 func (l *listing) loadOneOffs(ctx context.Context, op *cmdutil.Operator, ref string) (err error) {
+	if l.team == services.AllTeams {
+		return l.loadAllQueues(ctx, op)
+	}
 	job := &services.OneOff{}
 	if ref != "" {
 		if job, err = resolve.Job(ctx, op, ref); err != nil {
@@ -138,8 +148,20 @@ func (l *listing) loadOneOffs(ctx context.Context, op *cmdutil.Operator, ref str
 	return nil
 }
 
+// loadAllQueues reads the beginning of each team's queue.
+func (l *listing) loadAllQueues(ctx context.Context, op *cmdutil.Operator) error {
+	all, err := op.Services().Queues(ctx)
+	if cmdutil.WarnIfIncomplete(op, err) != nil {
+		return fmt.Errorf("list the queues: %w", err)
+	}
+	for _, q := range all.Queues {
+		l.Jobs, l.Omitted = append(l.Jobs, q.Jobs...), l.Omitted+q.Omitted
+	}
+	return nil
+}
+
 func (l *listing) loadProjectJobs(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref string) error {
-	projects, scope, err := resolve.ProjectJobs(ctx, d, op, ref)
+	projects, scope, err := resolve.ProjectJobsIn(ctx, d, op, l.team, ref)
 	if err != nil {
 		return err
 	}
@@ -193,7 +215,7 @@ func (l *listing) print(d cmdutil.Deps, op *cmdutil.Operator) error {
 	if l.hasJob {
 		return printRuns(d, l.Runs)
 	}
-	return printProjectJobs(d, l.ProjectJobs, l.Runs)
+	return l.printProjectJobs(d)
 }
 
 // printQueue prints the rows of a queue. If the user has named a job that has ended, it prints the job's summary instead.
@@ -206,21 +228,21 @@ func (l *listing) printQueue(d cmdutil.Deps, op *cmdutil.Operator) error {
 		defer advise(d, op, &q.Jobs[0])
 		return printSummaries(d.Stdout, d.Now(), q.Jobs[0])
 	}
-	more := "%d more jobs are not shown"
+	more := "%d more jobs are not shown" + output.OrEmpty(l.team != "", "; --team lists more of one team")
 	if q.Whole != nil {
 		printArray(d.Stdout, d.Now(), q.Whole, l.next)
 		slices.SortStableFunc(q.Jobs, func(a, b services.OneOff) int { return cmp.Compare(a.Phase(), b.Phase()) })
 		more = "%d more elements are not shown; raise --limit, or name one as JOB.INDEX"
 		defer adviseOnLength(op, q.Whole)
 	}
-	t := output.NewTable(d.Stdout, "ID", "USER", "PRIORITY", "STATE", "AGE", "PLACE", "DETAILS")
+	t := output.NewTable(d.Stdout, l.row("TEAM", "ID", "USER", "PRIORITY", "STATE", "AGE", "PLACE", "DETAILS")...)
 	for i := range q.Jobs {
 		job, place := &q.Jobs[i], ""
 		if job.Place > 0 {
 			place = strconv.Itoa(job.Place)
 		}
-		t.Row(job.ID, job.User, strconv.Itoa(job.Priority), output.StateWord(job.State), readable.Age(time.Now(), job.Submitted), place,
-			jobDetails(job))
+		t.Row(l.row(job.Team, job.ID, job.User, strconv.Itoa(job.Priority), output.StateWord(job.State),
+			readable.Age(time.Now(), job.Submitted), place, jobDetails(job))...)
 	}
 	if q.Omitted > 0 {
 		defer op.Progress(more, q.Omitted)
@@ -306,16 +328,25 @@ func adviseOnLength(op *cmdutil.Operator, job *services.OneOff) {
 	}
 }
 
-func printProjectJobs(d cmdutil.Deps, jobs []projectJob, runs []services.Run) error {
-	t := output.NewTable(d.Stdout, "JOB", "STATE", "LAST RUN", "AGO", "NEXT RUN", "USER", "MESSAGE")
-	for _, job := range jobs {
+// row returns the cells of a table's row. The first one is the team, which only a list of all teams shows.
+func (l *listing) row(cells ...string) []string {
+	if l.team == "" {
+		return cells[1:]
+	}
+	return cells
+}
+
+func (l *listing) printProjectJobs(d cmdutil.Deps) error {
+	runs := l.Runs
+	t := output.NewTable(d.Stdout, l.row("TEAM", "JOB", "STATE", "LAST RUN", "AGO", "NEXT RUN", "USER", "MESSAGE")...)
+	for _, job := range l.ProjectJobs {
 		var last services.Run
 		scope := services.Scope{Team: job.Team, Project: job.Project, Service: job.Name}
 		if i := slices.IndexFunc(runs, func(r services.Run) bool { return r.Scope == scope }); i >= 0 {
 			last = runs[i]
 		}
-		t.Row(job.Project+"/"+job.Name, output.StateText(job.State), output.StateText(last.Outcome), readable.Age(d.Now(), last.Started),
-			output.OptionalTime(job.NextRun), job.User, job.Message)
+		t.Row(l.row(job.Team, job.Project+"/"+job.Name, output.StateText(job.State), output.StateText(last.Outcome),
+			readable.Age(d.Now(), last.Started), output.OptionalTime(job.NextRun), job.User, job.Message)...)
 	}
 	return t.Flush()
 }

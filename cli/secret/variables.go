@@ -14,10 +14,12 @@ import (
 
 	"mezzo/api/mesos/secrets"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
 	"mezzo/cli/origin"
 	"mezzo/internal/sorted"
 )
@@ -45,7 +47,7 @@ The project is that of the Compose file in this directory, or the one that -p na
 // projectVariables is what the subcommands of `mezzo variables` work on.
 type projectVariables struct {
 	op      *cmdutil.Operator
-	json    bool
+	options *cmdutil.Options
 	load    compose.Options
 	project string
 }
@@ -72,8 +74,17 @@ func variablesCommand(d cmdutil.Deps, cmd *cobra.Command, run func(context.Conte
 				return err
 			}
 		}
-		return run(ctx, projectVariables{op, o.JSON(), load, project}, args)
+		return run(ctx, projectVariables{op, o, load, project}, args)
 	})
+}
+
+// stored returns the project's variables. It fails if only other teams have the project.
+func (v projectVariables) stored(ctx context.Context) (map[string]*master.Response_GetSecrets_Secret, error) {
+	all, err := v.op.Variables(ctx, v.project)
+	if err == nil && len(all) == 0 {
+		err = resolve.CheckElsewhere(ctx, v.op, v.options, resolve.ProjectVariables, v.project)
+	}
+	return all, err
 }
 
 // check returns an error if the cluster can't hold a variable with this name.
@@ -95,7 +106,7 @@ type kinds struct {
 }
 
 func (v projectVariables) kinds(ctx context.Context) (kinds, error) {
-	stored, err := v.op.Variables(ctx, v.project)
+	stored, err := v.stored(ctx)
 	return kinds{stored, compose.Exposures(ctx, v.load)}, err
 }
 
@@ -156,7 +167,7 @@ func (v projectVariables) store(ctx context.Context, all map[string]variable, le
 	if _, err := v.op.Call(ctx, call); err != nil {
 		return fmt.Errorf("store %s%s: %w", output.Abridged(names, 5), output.OrEmpty(len(puts) > 1, " (all or none)"), err)
 	}
-	if v.json {
+	if v.options.JSON() {
 		return v.op.PrintAny(map[string]any{"project": v.project, "stored": names, "plain": plain, "left_out": leftOut})
 	}
 	v.op.Progress("stored %s for project %s in %s; `mezzo up` applies the change", output.Abridged(names, 5), v.project, cluster)
@@ -275,7 +286,7 @@ func variablesListCommand(d cmdutil.Deps) *cobra.Command {
 		Use: "ls", Short: "List the variables of a project, with the values of the plain ones", Args: cmdutil.NoArgs,
 		Example: "  mezzo variables ls\n  mezzo variables ls -p shop -o json",
 	}, func(ctx context.Context, v projectVariables, _ []string) error {
-		all, err := v.op.Variables(ctx, v.project)
+		all, err := v.stored(ctx)
 		if err != nil {
 			return err
 		}
@@ -289,7 +300,7 @@ func variablesListCommand(d cmdutil.Deps) *cobra.Command {
 			rows = append(rows, row)
 			w.Row(v.project, name, row.Stored.Format(time.DateTime), shown)
 		}
-		if v.json {
+		if v.options.JSON() {
 			return v.op.PrintAny(map[string]any{"project": v.project, "variables": rows})
 		}
 		return w.Flush()
@@ -302,13 +313,13 @@ func variablesRemoveCommand(d cmdutil.Deps) *cobra.Command {
 		Example: "  mezzo variables rm DB_PASSWORD",
 		Args:    cmdutil.ArgCount("NAME: `mezzo variables ls` lists them", 1, math.MaxInt),
 	}, func(ctx context.Context, v projectVariables, args []string) error {
-		all, err := v.op.Variables(ctx, v.project)
+		all, err := v.stored(ctx)
 		if err != nil {
 			return err
 		}
 		for _, name := range args {
 			if all[name] == nil {
-				return fmt.Errorf("project %s has no variable %.130q; `mezzo variables ls` lists them", v.project, name)
+				return failure.NotFound.Errorf("project %s has no variable %.130q; `mezzo variables ls` lists them", v.project, name)
 			}
 		}
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(args))) {

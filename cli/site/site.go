@@ -2,6 +2,7 @@
 package site
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,8 @@ import (
 	"mezzo/api/mezzo/sites"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
+	"mezzo/client"
 )
 
 const missingName = "NAME, such as shop.example.com"
@@ -126,6 +129,8 @@ mezzo does not renew your certificate, so run it again before the expiry.`,
 		}
 		list, err := op.Client.UploadCertificate(ctx, u)
 		switch {
+		case client.StatusOf(err)/100 == 4: // The name may be another team's.
+			return cmp.Or(resolve.CheckElsewhere(ctx, op, o, resolve.Site, u.Name), err)
 		case err != nil:
 			return err
 		case o.JSON():

@@ -72,8 +72,8 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 		"leave out devices, pipes, sockets, and symlinks that lead out of the copy")
 	cmd.Flags().BoolVar(&links.PartialOutput, "partial-output", false, "copy a job's stdout and stderr even if a part of them is missing")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		fromTask, source := splitTaskPath(args[0])
-		toTask, target := splitTaskPath(args[1])
+		fromTask, source := SplitPath(args[0])
+		toTask, target := SplitPath(args[1])
 		if (fromTask == "") == (toTask == "") || source == "" || target == "" {
 			return errors.New("exactly one of SOURCE and TARGET must be TASK:PATH, as in `mezzo cp web:/etc/hosts .`")
 		}
@@ -159,9 +159,9 @@ func isJob(ctx context.Context, op *cmdutil.Operator, t *views.Task) bool {
 	return err != nil || found.Run != 0
 }
 
-// splitTaskPath splits TASK:PATH. task is empty for a local path. A service is named PROJECT/SERVICE, so only a slash or a
+// SplitPath splits TASK:PATH. task is empty for a local path. A service is named PROJECT/SERVICE, so only a slash or a
 // dot at the beginning marks a path with a colon as local.
-func splitTaskPath(arg string) (task, path string) {
+func SplitPath(arg string) (task, path string) {
 	task, path, found := strings.Cut(arg, ":")
 	if !found || task == "" || task[0] == '/' || task[0] == '.' {
 		return "", arg

@@ -120,6 +120,11 @@ on stderr how many there are.`,
 			list.Items = append(list.Items, more.Items...)
 			list.Total += more.Total
 		}
+		if list.Total+len(args) == 0 && !all {
+			if err := resolve.CheckElsewhere(ctx, op, o, resolve.Project, scopes[0].Project); err != nil {
+				return err
+			}
+		}
 		if list.Total == 0 && query.Has("state") {
 			cmdutil.SuggestAll(ctx, op, rows, "tasks", query)
 		}

@@ -80,7 +80,7 @@ func TestWatchNamesTeams(t *testing.T) {
 
 func TestCopyAndPortArguments(t *testing.T) {
 	for arg, want := range map[string]string{"shop/web.2:/a:b": "shop/web.2", "./a:b": "", "/a:b": "", "file": ""} {
-		if task, _ := splitTaskPath(arg); task != want {
+		if task, _ := SplitPath(arg); task != want {
 			t.Errorf("%s names the task %q, want %q", arg, task, want)
 		}
 	}

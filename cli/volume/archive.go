@@ -21,6 +21,7 @@ import (
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/accounts"
 	"mezzo/api/mezzo/backup"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/views"
@@ -155,7 +156,7 @@ func volumeToExport(
 	var found []backup.Volume
 	if len(args) == 1 {
 		var list *services.Volumes
-		if list, err = op.Services().Volumes(ctx, services.Scope{}); err != nil {
+		if list, err = ownVolumes(ctx, op, name); err != nil {
 			return nil, v, err
 		}
 		if err := resolve.CheckVolumeName(list, name); err != nil {
@@ -163,7 +164,8 @@ func volumeToExport(
 		}
 		owned := slices.DeleteFunc(list.Volumes, func(v services.Volume) bool { return !resolve.NamesVolume(v, name) || v.AgentID == "" })
 		if len(owned) == 0 {
-			return nil, v, fmt.Errorf("no project of your team has a volume %q; for others, name the agent that `mezzo volumes` shows", name)
+			return nil, v, failure.NotFound.Errorf(
+				"no project of your team has a volume %q; for others, name the agent that `mezzo volumes` shows", name)
 		}
 		if owned[0].Lost {
 			return nil, v, fmt.Errorf("volume %s is on %s, which is away", name, owned[0].Host)
@@ -175,27 +177,27 @@ func volumeToExport(
 	} else if a, err = resolve.FindAgent(ctx, op, args[0]); err == nil {
 		found, err = volumesOn(ctx, op, a)
 		found = slices.DeleteFunc(found, func(v backup.Volume) bool { return !f.matches(v) })
-		if team := op.ChosenTeam(); team != "" && f.principal == "" && f.role == "" {
-			found = slices.DeleteFunc(found, func(v backup.Volume) bool { return teams.Of(v.Principal) != team })
-		}
 		if err == nil {
-			found, err = withCurrentName(ctx, op, found, name)
+			found, err = withCurrentName(ctx, op, found, name, f.principal == "" && f.role == "")
 		}
 	}
 	switch {
 	case err != nil:
 		return nil, v, err
 	case len(found) == 0:
-		return nil, v, fmt.Errorf("the agent has no such volume %q: `mezzo volumes` lists them", name)
+		return nil, v, failure.NotFound.Errorf("the agent has no such volume %q: `mezzo volumes` lists them", name)
 	case len(found) > 1:
 		return nil, v, fmt.Errorf("%d volumes are named %q: choose one with --team, --login, --role or --kind", len(found), name)
 	}
 	return a, found[0], nil
 }
 
-// withCurrentName returns those of an agent's volumes that users know by a name. It fails if that is only a former name.
-func withCurrentName(ctx context.Context, op *cmdutil.Operator, all []backup.Volume, name string) (found []backup.Volume, former error) {
-	list, err := op.Services().Volumes(ctx, services.Scope{Team: services.AllTeams})
+// withCurrentName returns those of an agent's volumes that users know by a name. It fails if that is only a former name. With
+// ownTeam, it leaves out the volumes of other teams than the current one.
+func withCurrentName(
+	ctx context.Context, op *cmdutil.Operator, all []backup.Volume, name string, ownTeam bool,
+) (found []backup.Volume, former error) {
+	list, err := op.Services().Volumes(ctx, services.Scope{Team: output.OrEmpty(!ownTeam, services.AllTeams)})
 	if err != nil && list == nil { // A program's login sees no services, and an export must also work while they are unavailable.
 		list = &services.Volumes{}
 	}
@@ -215,10 +217,34 @@ func withCurrentName(ctx context.Context, op *cmdutil.Operator, all []backup.Vol
 			found = append(found, v)
 		}
 	}
+	if ownTeam {
+		if found, err = withoutOtherTeams(ctx, op, found, list); err != nil {
+			return nil, err
+		}
+	}
 	if len(found) == 0 {
 		return nil, resolve.CheckVolumeName(list, name)
 	}
 	return found, nil
+}
+
+// withoutOtherTeams removes the volumes of other teams, and also those of frameworks if the user has chosen a team. own has the volumes
+// of the current team, which spares a request for its name.
+func withoutOtherTeams(ctx context.Context, op *cmdutil.Operator, all []backup.Volume, own *services.Volumes) ([]backup.Volume, error) {
+	team := op.ChosenTeam()
+	if team == "" && len(own.Volumes) > 0 && !own.NoTeam {
+		team = own.Volumes[0].Team
+	} else if team == "" {
+		me, err := op.Identity(ctx)
+		if err != nil {
+			return nil, err
+		}
+		team = me.Team
+	}
+	return slices.DeleteFunc(all, func(v backup.Volume) bool {
+		owner := teams.Of(v.Principal)
+		return owner != team && (owner != "" || op.ChosenTeam() != "")
+	}), nil
 }
 
 // volumesOn returns the volumes of an agent, of both kinds.

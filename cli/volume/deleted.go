@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/api/readable"
@@ -150,7 +152,7 @@ VOLUME stands for all deleted copies with that name. In a terminal, the command 
 		if *all == (len(args) > 0) {
 			return errors.New("name the deleted volumes, or use --all; `mezzo volumes` lists them")
 		}
-		list, err := op.Services().Volumes(ctx, services.Scope{})
+		list, err := ownVolumes(ctx, op, cmp.Or(strings.Join(args, " "), "the volumes"))
 		if err != nil {
 			return err
 		}
@@ -160,7 +162,7 @@ VOLUME stands for all deleted copies with that name. In a terminal, the command 
 				return err
 			}
 			if !slices.ContainsFunc(copies, func(old services.OldCopy) bool { return isCopyOf(old, name) }) {
-				return fmt.Errorf("your team has no deleted volume %q; `mezzo volumes` lists them, and `mezzo volumes rm --purge` "+
+				return failure.NotFound.Errorf("your team has no deleted volume %q; `mezzo volumes` lists them, and `mezzo volumes rm --purge` "+
 					"deletes one that exists", name)
 			}
 		}

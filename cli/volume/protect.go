@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/compose"
@@ -142,7 +143,7 @@ func (f *policyFlags) commands(ctx context.Context, op *cmdutil.Operator, names 
 			}
 		}
 		if v == nil {
-			return nil, fmt.Errorf("team %s has no volume %q; `mezzo volumes` lists them", catalogue.Team, name)
+			return nil, failure.NotFound.Errorf("team %s has no volume %q; `mezzo volumes` lists them", catalogue.Team, name)
 		}
 		old := v.Protection.Policy
 		if v.Protection.Source == services.FromDefault { // The masters then keep the retention of an earlier policy.

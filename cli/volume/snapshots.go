@@ -13,11 +13,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
+	"mezzo/cli/internal/resolve"
 )
 
 const missingVolume = "VOLUME: `mezzo volumes snapshots` lists them"
@@ -164,8 +166,8 @@ and the removed volumes that still have snapshots.`,
 		case err != nil:
 			return err
 		case volume != "" && len(catalogue.Volumes) == 0:
-			return fmt.Errorf("team %s has no volume %q, and knows no snapshot of it; `mezzo volumes snapshots scan %[2]s` looks for some",
-				catalogue.Team, volume)
+			return failure.NotFound.Errorf(
+				"team %s has no volume %q, and knows no snapshot of it; `mezzo volumes snapshots scan %[2]s` looks for some", catalogue.Team, volume)
 		case o.JSON():
 			return op.PrintAny(catalogue)
 		case volume != "":
@@ -255,6 +257,11 @@ func requestCommand(d cmdutil.Deps, cmd *cobra.Command, build func(volume, ids [
 
 func runRequest(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cmdutil.Options, command services.SnapshotCommand) error {
 	v, _, err := requestSnapshots(ctx, d, op, command)
+	if err == nil && command.Verb == services.ScanSnapshots && v.Removed && len(v.Snapshots) == 0 { // A scan takes any name.
+		if err := resolve.CheckElsewhere(ctx, op, o, resolve.Volume, command.Volumes[0]); err != nil {
+			return err
+		}
+	}
 	switch {
 	case v == nil:
 	case o.JSON():

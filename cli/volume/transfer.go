@@ -147,7 +147,8 @@ func RecoverCommand(d cmdutil.Deps) *cobra.Command {
 The command shows how old these are, and asks you to confirm that the machine is off: a database that
 still runs there would accept writes that nobody sees again.
 
-It acts for all teams, unless --team names one. If the machine returns, its services do not run there.
+It acts for all teams, unless --team names one, and fails if it recovers nothing or must leave out a
+team. If the machine returns, its services do not run there.
 Its data is set aside, and ` + "`mezzo volumes transfers`" + ` lists it. The recovery goes on if you
 interrupt this command.
 
@@ -280,6 +281,12 @@ An old copy uses disk space on its agent until ` + "`mezzo volumes rm COPY`" + `
 		for _, old := range allCopies(volumes) {
 			if old.Kind != services.Deleted && old.Kind != services.Unclaimed && (len(args) == 0 || isCopyOf(old, name)) {
 				list.OldCopies = append(list.OldCopies, old)
+			}
+		}
+		isKnown := slices.ContainsFunc(volumes.Volumes, func(v services.Volume) bool { return v.Name == name })
+		if hasNothing := !isKnown && len(list.Transfers)+len(list.OldCopies) == 0; !*all && (hasNothing || volumes.NoTeam) {
+			if err := resolve.CheckElsewhere(ctx, op, o, resolve.Volume, name); err != nil {
+				return err
 			}
 		}
 		if o.JSON() {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -32,13 +33,18 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 		return err
 	}
 	if len(plan.Transfers)+len(plan.Notes) == 0 {
-		return fmt.Errorf("no team has a volume or a waiting service on %.100q; `mezzo volumes --all` lists the volumes", req.Agent)
+		return cmp.Or(leftOut(plan), nothingToRecover(req))
 	}
-	if err := r.printPlan(plan); err != nil || r.dryRun {
+	if err := r.printPlan(plan); err != nil {
 		return err
 	}
 	possible := func(t services.Transfer) bool { return t.Phase != services.Impossible }
-	if len(plan.Notes) == 0 && !slices.ContainsFunc(plan.Transfers, possible) {
+	switch {
+	case plan.Idle && len(plan.Transfers) == 0:
+		return cmp.Or(leftOut(plan), failure.Conflict.Errorf("nothing on %.100q can be recovered; see the lines above", req.Agent))
+	case r.dryRun:
+		return leftOut(plan)
+	case plan.Idle || len(plan.Notes) == 0 && !slices.ContainsFunc(plan.Transfers, possible):
 		return r.finish(plan)
 	}
 	switch {
@@ -64,6 +70,9 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 	if err != nil {
 		return err
 	}
+	if started.Idle && len(started.Transfers) == 0 { // Somebody else has been faster.
+		return cmp.Or(leftOut(started), nothingToRecover(req))
+	}
 	r.undeletes = req.Kind == services.Undelete
 	if r.detach {
 		r.op.Progress("started; `mezzo volumes transfers` shows the progress")
@@ -74,6 +83,27 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 		return err
 	}
 	return r.finish(started)
+}
+
+// nothingToRecover returns the error for a recovery that has found no work.
+func nothingToRecover(req services.TransferRequest) error {
+	if req.Team != services.AllTeams {
+		return failure.NotFound.Errorf("team %s has no volume and no waiting service on %.100q; without --team, the command recovers all teams",
+			output.OneLine(req.Team), req.Agent)
+	}
+	return failure.NotFound.Errorf("no team has a volume or a waiting service on %.100q; `mezzo volumes --all` lists the volumes", req.Agent)
+}
+
+// leftOut returns an error if a recovery lacks teams that may need it.
+func leftOut(result *services.Transfers) error {
+	switch {
+	case result.Forbidden > 0:
+		return failure.Forbidden.Errorf("the services of %s stay down, because you may not recover them; ask an admin to repeat the command",
+			output.Counted(result.Forbidden, "team"))
+	case len(result.UnknownTeams) > 0:
+		return failure.Unavailable.Errorf("the recovery is incomplete: %s; repeat the command later", output.OneLine(result.Describe()))
+	}
+	return nil
 }
 
 // AwaitTransfers follows a team's active transfers that write one of the volumes, or read its snapshots, until they have ended.
@@ -275,5 +305,5 @@ func (r transferRun) finish(result *services.Transfers) error {
 	if r.o.JSON() {
 		problems = append(problems, r.op.PrintAny(result))
 	}
-	return errors.Join(problems...)
+	return errors.Join(append(problems, leftOut(result))...)
 }

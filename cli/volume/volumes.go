@@ -15,6 +15,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/views"
@@ -341,9 +342,18 @@ func findProjectVolume(list []services.Volume, agentID, role, principal, name st
 	return nil
 }
 
+// ownVolumes returns the volumes of the current team, in which a command looks for a name. It fails if the user has no team.
+func ownVolumes(ctx context.Context, op *cmdutil.Operator, name string) (*services.Volumes, error) {
+	list, err := op.Services().Volumes(ctx, services.Scope{})
+	if err == nil && list.NoTeam {
+		return nil, resolve.NoTeamError(name)
+	}
+	return list, err
+}
+
 // removeByName deletes the volume of a project, or an old copy of one.
 func removeByName(ctx context.Context, op *cmdutil.Operator, name string, how Removal) error {
-	list, err := op.Services().Volumes(ctx, services.Scope{})
+	list, err := ownVolumes(ctx, op, name)
 	if err != nil {
 		return err
 	}
@@ -356,7 +366,7 @@ func removeByName(ctx context.Context, op *cmdutil.Operator, name string, how Re
 	case len(found) == 1:
 		return Remove(ctx, op, found, how)
 	case len(found) > 1:
-		return fmt.Errorf("volume %s exists in the teams %s and %s; choose one with --team", name, found[0].Team, found[1].Team)
+		return resolve.NoTeamError(name)
 	case len(copies) > 0 && copies[0].Kind == services.Unclaimed:
 		return fmt.Errorf("%s is an unclaimed copy; `mezzo volumes rm %s %[1]s` deletes it permanently", name, output.ShellWord(copies[0].Host))
 	case len(copies) > 0:
@@ -364,7 +374,7 @@ func removeByName(ctx context.Context, op *cmdutil.Operator, name string, how Re
 	case slices.ContainsFunc(deletedCopies(list), func(old services.OldCopy) bool { return isCopyOf(old, name) }):
 		return fmt.Errorf("volume %s is deleted already; `mezzo volumes purge %[1]s` frees its disk space", name)
 	}
-	return fmt.Errorf("your team has no volume %q; for other volumes, name the agent first. `mezzo volumes` lists all", name)
+	return failure.NotFound.Errorf("your team has no volume %q; for other volumes, name the agent first. `mezzo volumes` lists all", name)
 }
 
 // removeCopy deletes a copy that the masters have set aside. agent is the ID of its agent, or empty.

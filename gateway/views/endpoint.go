@@ -169,6 +169,7 @@ func (c *call) tasks() (any, error) {
 }
 
 func (c *call) lookUp() (any, error) {
+	c.visibility.ChooseTeam(c.team)
 	if c.archive && c.query.Ref != "" {
 		return c.lookUpArchived()
 	}

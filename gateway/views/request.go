@@ -29,6 +29,7 @@ type request struct {
 	query    catalog.Query
 	host     string // ?host=
 	archive  bool   // ?archive=
+	team     string // the header teams.Header; only set for a lookup, whose text then ends with it
 	// current is ?current=. The answer must then have all changes that were made before the request arrived.
 	current      bool
 	arrived      time.Time // only set if current is

@@ -17,6 +17,7 @@ import (
 	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/teams"
 	api "mezzo/api/mezzo/views"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/supervise"
@@ -132,6 +133,10 @@ func (t *term) serveGet(w http.ResponseWriter, r *http.Request, name string) err
 	req, err := parseRequest(name + "?" + r.URL.RawQuery)
 	if err != nil {
 		return err
+	}
+	if name == "lookup" {
+		req.team = r.Header.Get(teams.Header)
+		req.text += "#" + req.team
 	}
 	if req.current {
 		req.arrived = time.Now()

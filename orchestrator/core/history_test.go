@@ -304,7 +304,7 @@ func (w *world) play(line []string) {
 			Data: parseChoice(options["data"]),
 		}))
 	case "restart", "retry", "rebalance", "rollback", "run", "stop", "start", "down":
-		w.printPlan(w.command(api.Command{Scope: api.Scope{Service: first}, Verb: api.Verb(verb)}))
+		w.printPlan(w.command(api.Command{Scope: api.Scope{Service: first}, Verb: api.Verb(verb), SameImage: options["image"] == "same"}))
 	case "remove_volume":
 		plan, err := w.command(api.Command{Verb: api.RemoveVolume, Volume: first, Force: len(words) > 1})
 		if err == nil {

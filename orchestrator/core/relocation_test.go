@@ -136,6 +136,8 @@ func (w *world) requestTransfer(args []string) {
 	out, err := w.core.StartTransfers(w.now, req, "ann", allowAllBut(""))
 	if err != nil {
 		w.print("refused: %v", err)
+	} else if out.Idle && len(out.Transfers) == 0 && len(out.Notes) > 0 {
+		w.print("nothing changes")
 	} else if len(out.Transfers) == 0 {
 		w.print("nothing to transfer")
 	}

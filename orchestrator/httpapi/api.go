@@ -83,6 +83,8 @@ func endpointAt(path string) (e endpoint, ok bool) {
 		return endpoint{http.MethodGet, (*handler).serveReleases}, true
 	case api.RunsPath:
 		return endpoint{http.MethodGet, (*handler).serveRuns}, true
+	case api.OwnersPath:
+		return endpoint{http.MethodGet, (*handler).serveOwners}, true
 	case api.OversizedPath:
 		return endpoint{http.MethodGet, (*handler).serveOversized}, true
 	case api.FailuresPath:
@@ -265,7 +267,7 @@ func (h *handler) serveCommand(w http.ResponseWriter, r *http.Request) (any, err
 	}
 	defer done()
 	h.intend(r, ofCommand(command))
-	if err := h.authorize(r, &command.Scope, access.ManageServices); err != nil {
+	if err := h.authorizeCommand(r, &command); err != nil {
 		return nil, err
 	}
 	if command.Project == "" && !strings.HasSuffix(string(command.Verb), "_volume") { // a run's volume has none

@@ -22,7 +22,10 @@ func (h *handler) serveCommands(_ http.ResponseWriter, r *http.Request) (any, er
 		return nil, fmt.Errorf("name one project, with ?team=…&project=…: %w", errs.Invalid)
 	}
 	c, policy := guard.Caller(r.Context()), h.deps.Guard.Policy()
-	verbs := slices.DeleteFunc([]api.Verb{api.Restart, api.Retry, api.Scale, api.RunNow, api.Rollback}, func(api.Verb) bool {
+	verbs := slices.DeleteFunc([]api.Verb{api.Restart, api.Retry, api.Scale, api.RunNow, api.Rollback}, func(verb api.Verb) bool {
+		if isRepair(verb) {
+			return !policy.MayRepair(c, scope.Team)
+		}
 		return !policy.Allows(c, access.OnTeam(access.ManageServices, scope.Team))
 	})
 	return h.Tenants.Commands(r.Context(), c, scope, verbs)

@@ -34,7 +34,7 @@ func (h *handler) serveTransferStart(w http.ResponseWriter, r *http.Request) (an
 	if err := h.checkTransfer(guard.Caller(r.Context()), req); err != nil {
 		return nil, err
 	}
-	answer := api.Transfers{Transfers: []api.Transfer{}}
+	answer := api.Transfers{Transfers: []api.Transfer{}, Idle: req.Kind == api.Recover}
 	teams, err := h.teamsOfTransfer(r, req, &answer)
 	if err != nil {
 		return nil, err
@@ -42,6 +42,9 @@ func (h *handler) serveTransferStart(w http.ResponseWriter, r *http.Request) (an
 	current, err := h.Observer.ReadAgents(r.Context()) // the observer may not know yet that an agent is back, or is drained
 	if err != nil {
 		return nil, err
+	}
+	if req.Team == api.AllTeams {
+		answer.Forbidden = h.countForbidden(r, req, current)
 	}
 	if len(teams) > 1 {
 		teams = h.teamsWithLosses(r, teams, req, current)
@@ -81,6 +84,21 @@ func (h *handler) teamsWithLosses(r *http.Request, teams []string, req api.Trans
 	return rest
 }
 
+// countForbidden counts the teams in which a recovery would have work, but whose services the caller may not repair. A team that
+// can't say so counts too.
+func (h *handler) countForbidden(r *http.Request, req api.TransferRequest, current *cluster.Observation) (n int) {
+	policy, c := h.deps.Guard.Policy(), guard.Caller(r.Context())
+	req.DryRun, req.Confirmed, req.Empty = true, nil, false
+	for _, team := range h.Tenants.Teams(func(team string) bool { return !policy.MayRepair(c, team) }) {
+		plan := api.Transfers{Idle: true}
+		err := h.startTransfers(r, team, req, current, &plan)
+		if err != nil && !errors.Is(err, errs.Conflict) || !plan.Idle || len(plan.Transfers) > 0 {
+			n++
+		}
+	}
+	return n
+}
+
 // checkTransfer returns an error if a request is malformed, or if it needs an operator and c is not one.
 //
 // Errors: errs.Invalid; errs.Forbidden.
@@ -103,22 +121,25 @@ func (h *handler) checkTransfer(c access.Caller, req api.TransferRequest) error 
 	return cmp.Or(taskinfo.CheckVolumeName(req.Volume), taskinfo.CheckVolumeName(cmp.Or(req.As, req.Volume)))
 }
 
-// teamsOfTransfer returns the teams for which a request acts. It adds a note to answer if it leaves some out.
+// teamsOfTransfer returns the teams for which a request acts. It adds a note to answer if some of them don't answer.
 //
 // Errors: those of authorize.
 func (h *handler) teamsOfTransfer(r *http.Request, req api.TransferRequest, answer *api.Transfers) (all []string, err error) {
 	if req.Team != api.AllTeams || req.Kind != api.Recover {
 		scope := api.Scope{Team: req.Team}
-		err := h.authorize(r, &scope, access.ManageServices)
+		if req.Kind == api.Recover {
+			err = h.authorizeRepair(r, &scope)
+		} else {
+			err = h.authorize(r, &scope, access.ManageServices)
+		}
 		if err == nil {
 			err = h.checkTeam(scope.Team)
 		}
 		return []string{scope.Team}, err
 	}
 	policy, c := h.deps.Guard.Policy(), guard.Caller(r.Context())
-	manages := func(team string) bool { return policy.Allows(c, access.OnTeam(access.ManageServices, team)) }
-	others := len(h.Tenants.Teams(func(team string) bool { return !manages(team) }))
-	ready, busy, err := tenant.Gather(r.Context(), h.Tenants, manages, tenant.View.Team)
+	repairs := func(team string) bool { return policy.MayRepair(c, team) }
+	ready, busy, err := tenant.Gather(r.Context(), h.Tenants, repairs, tenant.View.Team)
 	if err != nil {
 		return nil, err
 	}
@@ -127,9 +148,6 @@ func (h *handler) teamsOfTransfer(r *http.Request, req api.TransferRequest, answ
 	}
 	if answer.UnknownTeams = busy; len(busy) > 0 {
 		answer.Notes = append(answer.Notes, answer.Describe()+", and this leaves out those volumes; repeat the command later")
-	}
-	if others > 0 {
-		answer.Notes = append(answer.Notes, fmt.Sprintf("this leaves out the teams whose services you may not manage: %d", others))
 	}
 	return all, nil
 }
@@ -149,7 +167,7 @@ func (h *handler) startTransfers(
 			h.deps.Guard.Audit(r, ofTransfer(string(one.Kind), one)...)
 		}
 	}
-	answer.Notes = append(answer.Notes, result.Notes...)
+	answer.Notes, answer.Idle = append(answer.Notes, result.Notes...), answer.Idle && result.Idle
 	return nil
 }
 

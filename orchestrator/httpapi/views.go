@@ -77,7 +77,7 @@ func (h *handler) serveStatus(_ http.ResponseWriter, r *http.Request) (any, erro
 		status.Projects = append(status.Projects, own.Projects...)
 		status.BlockedJobs = append(status.BlockedJobs, own.BlockedJobs...)
 	}
-	status.Unknown = missing
+	status.Unknown, status.NoTeam = missing, h.lacksTeam(r)
 	return status, err
 }
 
@@ -129,7 +129,7 @@ func compareVersions(versions []api.Version, against string) error {
 // serveReleases lists the releases of the projects that the request selects. view checks which teams the caller may see.
 func (h *handler) serveReleases(_ http.ResponseWriter, r *http.Request) (any, error) {
 	releases, missing, err := view(h, r, tenant.View.Releases)
-	return api.Releases{Releases: releases, Unknown: missing}, err
+	return api.Releases{Releases: releases, Unknown: missing, NoTeam: h.lacksTeam(r)}, err
 }
 
 func (h *handler) serveRuns(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -162,7 +162,7 @@ func (h *handler) serveVolumes(_ http.ResponseWriter, r *http.Request) (any, err
 	parts, missing, err := view(h, r, func(one tenant.View, scope api.Scope) []ofTeam {
 		return []ofTeam{{one.Team(), one.Inventory(scope)}}
 	})
-	answer, hasTenant := api.Volumes{Volumes: []api.Volume{}, Unknown: missing}, map[string]bool{}
+	answer, hasTenant := api.Volumes{Volumes: []api.Volume{}, Unknown: missing, NoTeam: h.lacksTeam(r)}, map[string]bool{}
 	for _, team := range missing.UnknownTeams {
 		hasTenant[team] = true
 	}

@@ -430,8 +430,7 @@ func (set *Set) Namesakes(ctx context.Context, c access.Caller, scope api.Scope)
 	ctx, cancel := context.WithTimeout(ctx, usesPatience)
 	defer cancel()
 	_ = set.each(ctx, others, func(one *tenant) error { // another team's trouble must not fail the request
-		hasData := len(one.core.Volumes(scope.Project))+len(one.core.Copies(scope.Project)) > 0
-		if hasData || len(one.core.Projects(time.Now(), scope.Project, "")) > 0 {
+		if (View{one}).Has(c, api.Names{Project: scope.Project, Data: scope.Project}) {
 			all = append(all, fmt.Sprintf("team %s has a project %s too, and this is a second one, with its own data; to change that one, "+
 				"add --team %[1]s", one.team, scope.Project))
 		}

@@ -56,7 +56,7 @@ func (t *tenant) recheck() {
 	switch {
 	case t.isFull(): // first, because it also stops the schedules of jobs
 		block.Full = true
-		block.Reason = "the team uses twice its service_memory; remove services or jobs with `mezzo down`, and see `mezzo admin limits ls`"
+		block.Reason = "the team uses twice its service_memory; remove some services or jobs, and see `mezzo admin limits ls`"
 	case t.header.TornDown:
 		block.Reason = "an operator has stopped all services of the team; `mezzo up` starts them again"
 	case t.framework != nil:

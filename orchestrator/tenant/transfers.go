@@ -26,7 +26,11 @@ func (set *Set) StartTransfers(
 				return err
 			}
 		}
-		result, err = one.core.StartTransfers(time.Now(), req, userName(c), one.volumeChecker(c), unanswered...)
+		allowed := one.volumeChecker(c)
+		if req.Kind == api.Recover && !req.Empty { // As in an automatic failover, the caller chooses neither the data nor the agent.
+			allowed = func(string) error { return nil }
+		}
+		result, err = one.core.StartTransfers(time.Now(), req, userName(c), allowed, unanswered...)
 		if err != nil || req.DryRun {
 			return err
 		}

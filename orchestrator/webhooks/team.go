@@ -183,6 +183,9 @@ func (t *team) round() time.Duration {
 	alerts, err := t.term.deps.Alerts(ctx, t.name, oneOffs)
 	cancel()
 	took, informed := time.Since(began), err == nil
+	for i, a := range alerts { // Whoever is on call may not be in the team.
+		alerts[i].Cause, alerts[i].Next = teams.AddFlag(a.Cause, t.name), teams.AddFlag(a.Next, t.name)
+	}
 	if !informed {
 		t.term.deps.Log.Debug("can't read the alerts of a team", "team", t.name, "err", err)
 	}

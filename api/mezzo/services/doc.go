@@ -22,6 +22,7 @@ const (
 	ReleasesPath      = "/services/releases"       // GET ?Scope: Releases
 	RunsPath          = "/services/runs"           // GET ?Scope: Runs
 	FailuresPath      = "/services/failures"       // GET ?Scope: Failures
+	OwnersPath        = "/services/owners"         // GET ?project&data&service&job&volume&site: Owners
 	OversizedPath     = "/services/oversized"      // GET ?team: OversizedList
 	VolumesPath       = "/services/volumes"        // GET ?Scope: Volumes
 	DrainPath         = "/services/drain"          // GET ?agent=ID for each agent, optionally with grace=30s: DrainPlan; changes nothing

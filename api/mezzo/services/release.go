@@ -36,6 +36,8 @@ func (s Source) Short() string {
 type Releases struct {
 	Unknown
 	Releases []Release `json:"releases"`
+	// NoTeam is set if the answer is about all teams because the caller is in none, and has named none.
+	NoTeam bool `json:"no_team,omitempty"`
 }
 
 // Release is the state of a whole project after one submission that has changed it.

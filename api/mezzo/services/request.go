@@ -83,6 +83,9 @@ type Command struct {
 	Data DataChoice `json:"data,omitzero"`
 	// StopFirst is as in a Submission, for Restart.
 	StopFirst []string `json:"stop_first,omitempty"`
+	// SameImage lets a Restart keep the running image of a service whose pull_policy is always. An operator from another team always
+	// gets that.
+	SameImage bool `json:"same_image,omitempty"`
 	// DryRun returns the plan, or the refusal, that the command would get, and changes nothing.
 	DryRun bool `json:"dry_run,omitempty"`
 	// IfRevision is as in a Submission. Set it to Plan.Revision of a dry run.

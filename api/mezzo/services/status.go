@@ -18,6 +18,8 @@ type Status struct {
 	BlockedJobs []BlockedJobs `json:"blocked_jobs,omitempty"`
 	// LastEvent is the ID after which a stream of events continues this status without a gap.
 	LastEvent string `json:"last_event"`
+	// NoTeam is set if the answer is about all teams because the caller is in none, and has named none.
+	NoTeam bool `json:"no_team,omitempty"`
 }
 
 // Project is the state of one project.
@@ -302,6 +304,7 @@ type Run struct {
 // Volumes has the volumes of the selected projects, also of those that were removed.
 type Volumes struct {
 	Unknown
+	NoTeam  bool     `json:"no_team,omitempty"` // as in Status
 	Volumes []Volume `json:"volumes"`
 	// Copies has the copies whose name no volume has: deleted volumes, and what agents report beyond the records.
 	Copies []OldCopy `json:"copies,omitempty"`

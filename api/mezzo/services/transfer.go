@@ -59,6 +59,10 @@ type Transfers struct {
 	Unknown
 	Transfers []Transfer `json:"transfers"`
 	Notes     []string   `json:"notes,omitempty"` // what else the user should know
+	// Idle is set if a recovery changes nothing: it has no transfer that is possible, and lets no service start elsewhere.
+	Idle bool `json:"idle,omitempty"`
+	// Forbidden counts the teams that a recovery leaves out because the caller may not recover them, although they need it.
+	Forbidden int `json:"forbidden,omitempty"`
 }
 
 // TransferPhase says how far a transfer is.

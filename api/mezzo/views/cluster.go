@@ -52,6 +52,7 @@ const (
 	MayExec           Permission = "exec"
 	MayReadFiles      Permission = "read_files" // the sandbox, with the logs
 	MayManageServices Permission = "manage_services"
+	MayRepairServices Permission = "repair_services" // restart them, and roll them back
 	MayTeardown       Permission = "teardown"
 	MayDrain          Permission = "drain"
 	MayDeactivate     Permission = "deactivate"

@@ -6,7 +6,7 @@ import "strings"
 type Lookup struct {
 	// Task is not set if the ref matches no task, or is ambiguous. It has no Others, and no record unless ?archive= is set.
 	Task  *TaskDetail `json:"task,omitempty"`
-	Own   bool        `json:"own,omitempty"`   // Task belongs to the caller
+	Own   bool        `json:"own,omitempty"`   // Task belongs to the caller, or to Team
 	Agent *Agent      `json:"agent,omitempty"` // that of Task, unless the master has forgotten it
 
 	// Matches has up to 8 of the tasks that an ambiguous ref could mean, the oldest first.
@@ -20,7 +20,11 @@ type Lookup struct {
 	// or one that has the ref as its name, has not ended, and is no replica.
 
 	OwnNamesake bool  `json:"own_namesake,omitempty"` // the caller has one
-	Rival       *Task `json:"rival,omitempty"`        // one of another owner that has not ended
+	Rival       *Task `json:"rival,omitempty"`        // one of another owner that has not ended; of another team only if its ID is the ref
+
+	// Team is the team that the request names, or else the caller's default team. Its tasks come before those of other teams.
+	Team   string `json:"team,omitempty"`
+	NoTeam bool   `json:"no_team,omitempty"` // there is no such team
 
 	Guess string `json:"guess,omitempty"` // as in List
 	// Reconnecting counts the agents that have yet to report their tasks to a new leader. The task may be one of those.

@@ -134,7 +134,7 @@ type TaskDetail struct {
 	Stdout  string `json:"stdout,omitempty"`
 	Stderr  string `json:"stderr,omitempty"`
 
-	May []Permission `json:"may"` // of MayKill, MayExec, MayReadFiles and MayManageServices
+	May []Permission `json:"may"` // of MayKill, MayExec, MayReadFiles, MayManageServices and MayRepairServices
 }
 
 // Event is something that happened to an object.

@@ -40,11 +40,7 @@ func CompleteFlag(cmd *cobra.Command, d Deps, flag string, list Completer) {
 func fetchCompletions(cmd *cobra.Command, d Deps, list Completer, typed string) []cobra.Completion {
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
 	defer cancel()
-	var flags ClusterFlags
-	flags.Master, _ = cmd.Flags().GetString("master")
-	flags.Context, _ = cmd.Flags().GetString("context")
-	flags.Team, _ = cmd.Flags().GetString("team")
-	op, err := NewOperator(flags, d)
+	op, err := NewOperator(ClusterFlagsOf(cmd), d)
 	if err != nil {
 		return nil
 	}

@@ -14,7 +14,10 @@ import (
 
 // ProjectFlags are the flags that choose a Compose file and its project. As in Docker Compose, they may stand before any
 // command: `mezzo -f prod.yaml logs web`.
-type ProjectFlags struct{ options compose.Options }
+type ProjectFlags struct {
+	options compose.Options
+	line    []string // the whole command line, without the program
+}
 
 // AddProjectFlags adds the flags that set o.
 func AddProjectFlags(f *pflag.FlagSet, o *compose.Options) {
@@ -29,6 +32,7 @@ func AddProjectFlags(f *pflag.FlagSet, o *compose.Options) {
 func CutProjectFlags(args []string) (p ProjectFlags, rest []string, err error) {
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	AddProjectFlags(f, &p.options)
+	p.line = slices.Clone(args)
 	var own []string
 	for len(args) > 0 && len(args[0]) > 1 && args[0][0] == '-' && args[0] != "--" {
 		name, isLong := strings.CutPrefix(args[0], "--")

@@ -2,7 +2,6 @@ package output
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -99,5 +98,14 @@ func Untrusted(err error) error {
 	if err == nil {
 		return nil
 	}
-	return errors.New(OneLine(errs.Text(err)))
+	return &untrustedError{OneLine(errs.Text(err)), err}
 }
+
+type untrustedError struct {
+	text  string
+	cause error
+}
+
+func (e *untrustedError) Error() string { return e.text }
+
+func (e *untrustedError) Unwrap() error { return e.cause }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/errs"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -96,12 +97,12 @@ func noSuchError(kind, ref, listCmd, guess string) error {
 	return &unknownError{fmt.Sprintf("%s %q: no such %s; %s lists them", kind, ref, kind, listCmd)}
 }
 
-// unknownError carries a message for the user and matches ErrUnknown in errors.Is.
+// unknownError carries a message for the user and matches ErrUnknown and errs.NotFound in errors.Is.
 type unknownError struct{ text string }
 
 func (e *unknownError) Error() string { return e.text }
 
-func (e *unknownError) Is(target error) bool { return target == ErrUnknown }
+func (e *unknownError) Is(target error) bool { return target == ErrUnknown || target == errs.NotFound }
 
 // ErrUnknown is the class of errors for a ref that identifies nothing.
 var ErrUnknown = errors.New("unknown")

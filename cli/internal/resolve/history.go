@@ -17,10 +17,11 @@ import (
 // FindArchived returns the newest task that ref means among the agents' records of ended tasks, which outlast the master's
 // memory. If there is none, it warns about agents that did not answer, and returns notFound.
 func FindArchived(ctx context.Context, op *cmdutil.Operator, ref string, notFound error) (*KnownTask, error) {
-	l, err := cmdutil.View[views.Lookup](ctx, op, "lookup", url.Values{"ref": {ref}, "archive": {"true"}})
+	l, err := readLookup(ctx, op, url.Values{"ref": {ref}, "archive": {"true"}})
 	if err != nil {
 		return nil, err
 	}
+	NoteTeam(op, l, ref)
 	t, err := TaskOf(l, ref, true /* includeEnded */)
 	if errors.Is(err, ErrUnknown) {
 		cmdutil.WarnIncomplete(op.Progress, l.Incomplete)

@@ -16,7 +16,14 @@ import (
 //
 // Errors: ErrUnknown, among others.
 func ProjectJobs(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref string) ([]services.Project, services.Scope, error) {
-	var scope services.Scope
+	return ProjectJobsIn(ctx, d, op, "", ref)
+}
+
+// ProjectJobsIn is ProjectJobs for a team, as in services.Scope.
+func ProjectJobsIn(
+	ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, team, ref string,
+) ([]services.Project, services.Scope, error) {
+	scope := services.Scope{Team: team}
 	status, err := op.Services().StatusWith(ctx, scope, -1, 1) // it needs no tasks
 	if cmdutil.WarnIfIncomplete(op, err) != nil {
 		return nil, scope, err

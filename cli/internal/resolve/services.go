@@ -85,6 +85,7 @@ type Catalog struct {
 	Local    func() string // returns the name of the project in the current directory, or ""
 	// onlyLocal is set if the user has chosen that project with a flag. A service of another one then needs its full name.
 	onlyLocal bool
+	NoTeam    bool // the projects are those of all teams, because the user has no current team
 }
 
 // LoadCatalog reads the projects and services in a scope from the leader.
@@ -97,7 +98,10 @@ func LoadCatalog(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, scop
 }
 
 func newCatalog(ctx context.Context, d cmdutil.Deps, status *services.Status) *Catalog {
-	return &Catalog{Projects: status.Projects, Local: func() string { return LocalProject(ctx, d) }, onlyLocal: d.Project.NamesProject()}
+	return &Catalog{
+		Projects: status.Projects, Local: func() string { return LocalProject(ctx, d) },
+		onlyLocal: d.Project.NamesProject(), NoTeam: status.NoTeam,
+	}
 }
 
 // lookUpTasks limits the tasks of each service that LookUpTaskOrService fetches, to keep the answer below 100 kB. It must
@@ -172,14 +176,23 @@ func (c *Catalog) Find(ref string) (Selection, error) {
 	names := func(s Selection) (id, name string) { return s.String(), s.Scope().Service }
 	switch {
 	case len(found) == 0 && strings.HasSuffix(ref, "/"):
-		return Selection{}, &unknownError{fmt.Sprintf("project %s is not up; `mezzo services` lists those that are", ref[:len(ref)-1])}
+		return Selection{}, NotUpError(ref[:len(ref)-1])
 	case len(found) == 0:
 		return Selection{}, unknownRefError("service", ref, "`mezzo services`", all, names)
-	case len(found) > 1 && found[0].String() == found[1].String():
-		return Selection{}, fmt.Errorf("%s exists in the teams %s and %s; choose one with --team",
-			found[0], found[0].Project.Team, found[1].Project.Team)
+	case c.NoTeam || len(found) > 1 && found[0].String() == found[1].String():
+		return Selection{}, NoTeamError(ref)
 	}
 	return AtMostOne("service", ref, found, names)
+}
+
+// NotUpError returns the ErrUnknown for a project that the current team lacks.
+func NotUpError(project string) error {
+	return &unknownError{fmt.Sprintf("project %s is not up; `mezzo services` lists those that are", project)}
+}
+
+// NoTeamError returns the ErrUnknown for a name of a user who has no current team. AcrossTeams then finds the name.
+func NoTeamError(name string) error {
+	return &unknownError{fmt.Sprintf("choose the team of %s with --team", output.ShellWord(name))}
 }
 
 // match reports whether name is that of s's service or of one of its replicas, and then sets s.slot.

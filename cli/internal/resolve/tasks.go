@@ -86,8 +86,38 @@ func lookUpTask(ctx context.Context, op *cmdutil.Operator, ref string, includeEn
 	if !includeEnded {
 		query.Set("state", "active")
 	}
+	return readLookup(ctx, op, query)
+}
+
+// readLookup returns the answer to a lookup without the tasks of other teams, which AcrossTeams finds instead. A task's whole ID is
+// valid in any team.
+func readLookup(ctx context.Context, op *cmdutil.Operator, query url.Values) (*views.Lookup, error) {
 	l, err := cmdutil.View[views.Lookup](ctx, op, "lookup", query)
-	return l, cmdutil.SuspectServer(err)
+	ref := query.Get("ref")
+	if err != nil || isFullID(ref) {
+		return l, cmdutil.SuspectServer(err)
+	}
+	isMeant := func(t views.Task) bool {
+		job, _ := services.JobOf(t.ID)
+		return !isOfOtherTeam(l, &t) || t.ID == ref || job == ref
+	}
+	if l.Total == 0 || l.Task != nil && isMeant(l.Task.Task) || slices.ContainsFunc(l.Matches, isMeant) {
+		return l, nil
+	}
+	return &views.Lookup{Team: l.Team, NoTeam: l.NoTeam, Reconnecting: l.Reconnecting, Lost: l.Lost, Incomplete: l.Incomplete}, nil
+}
+
+// isOfOtherTeam reports whether a task that l has found belongs to another team than the current one. A master of an earlier release
+// does not say which team that is.
+func isOfOtherTeam(l *views.Lookup, t *views.Task) bool {
+	return (l.Team != "" || l.NoTeam) && t.Team != "" && t.Team != l.Team
+}
+
+// NoteTeam tells the user if ref is the ID of a task of another team. l is the lookup of ref.
+func NoteTeam(op *cmdutil.Operator, l *views.Lookup, ref string) {
+	if l.Task != nil && !isFullID(ref) && isOfOtherTeam(l, &l.Task.Task) {
+		op.Progress("task %s belongs to team %s", output.OneLine(l.Task.ID), output.OneLine(l.Task.Team))
+	}
 }
 
 // ErrEnded means that a command needs a running task, and the task has ended.
@@ -121,6 +151,7 @@ func TaskOf(l *views.Lookup, ref string, includeEnded bool) (*KnownTask, error) 
 // AwaitTaskOrService is awaitTask for a ref that LookUpTaskOrService has not found as a service. Its error for an unknown
 // name says that both were looked for.
 func AwaitTaskOrService(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref string, includeEnded bool) (*KnownTask, error) {
+	NoteTeam(op, l, ref)
 	t, err := awaitTask(ctx, op, l, ref, includeEnded)
 	if errors.Is(err, ErrUnknown) && l.Reconnecting == 0 && !isFullID(ref) {
 		err = &unknownError{fmt.Sprintf("%q: no such service or task; %s`mezzo services` and `mezzo ps%s` list them",

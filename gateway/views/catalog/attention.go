@@ -71,6 +71,7 @@ func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Atte
 		for _, f := range list[:min(len(list), cmp.Or(q.Limit, defaultPerKind))] {
 			p := f.describe()
 			p.Kind, p.Count = kind, max(p.Count, 1)
+			p.Detail, p.Next = teams.AddFlag(p.Detail, teamOf(p.Target)), teams.AddFlag(p.Next, teamOf(p.Target))
 			out.Problems = append(out.Problems, p)
 		}
 		if len(list) > 0 {
@@ -80,6 +81,14 @@ func (c *Catalog) Attention(vis *Visibility, q *Query, o ExternalState) api.Atte
 	}
 	c.offerLogs(vis, out.Problems)
 	return out
+}
+
+// teamOf returns the team for the commands of a problem with some target, or "". A team's role has the team's name.
+func teamOf(target api.Ref) string {
+	if target.Kind == api.KindRole && teams.CheckName(target.ID) == nil {
+		return target.ID
+	}
+	return target.Team
 }
 
 func (all findings) addMasters(list []api.Master) {

@@ -17,7 +17,8 @@ import (
 // Three rules prevent that:
 //
 //   - A full ID, task/FRAMEWORK_ID/TASK_ID, matches no other task. Commands use it for the tasks of a service.
-//   - A ref that matches the tasks of several owners is ambiguous, unless the best match is the caller's own.
+//   - A ref that matches the tasks of several owners is ambiguous, unless the best match is the caller's own. Among the best matches,
+//     those of the current team win over those of other teams.
 //   - Commands refuse a ref that could mean the user's service or another owner's task: see api.Lookup.Rival.
 
 // maxMatches limits api.Lookup.Matches.
@@ -59,6 +60,7 @@ func (c *Catalog) LookUpArchived(vis *Visibility, q *Query, records []*history.R
 // lookUp finds q.Ref among rows. If none matches, it guesses from the names and IDs of spellings.
 func (c *Catalog) lookUp(vis *Visibility, q *Query, rows, spellings iter.Seq[*task], recordOf func(*task) *history.Record) api.Lookup {
 	out := api.Lookup{Matches: []api.Task{}, Reconnecting: c.agentStates[string(api.AgentReconnecting)], Lost: c.lostHosts}
+	out.Team, out.NoTeam = vis.team, vis.team == ""
 	wantsActive, explainer := slices.Contains(q.States, groupActive), newExplainer(c, vis)
 	all, best := matchTasks(q.Ref, rows)
 	if len(all) == 0 {
@@ -70,6 +72,10 @@ func (c *Catalog) lookUp(vis *Visibility, q *Query, rows, spellings iter.Seq[*ta
 			}
 		})
 		return out
+	}
+	if slices.ContainsFunc(best, vis.owns) {
+		best = slices.DeleteFunc(slices.Clone(best), vis.isOfOtherTeam)
+		all = slices.DeleteFunc(all, vis.isOfOtherTeam)
 	}
 	meant := prefer(q.Ref, best, wantsActive)
 	if _, _, isFull := api.SplitFullID(q.Ref); !isFull {
@@ -176,6 +182,7 @@ func addNamesakes(out *api.Lookup, r *explainer, ref string, matches []*task) {
 		case t.state == waiting || string(t.src.ID) != ref && (t.shownName() != ref || t.isEnded || t.label(slotLabel) != ""):
 		case r.vis.owns(t):
 			out.OwnNamesake = true
+		case r.vis.isOfOtherTeam(t) && string(t.src.ID) != ref:
 		case !t.isEnded && out.Rival == nil:
 			out.Rival = new(r.show(t))
 		}

@@ -33,10 +33,13 @@ func judgeRevertedDisk(d services.RevertedDisk) webhooks.Alert {
 	host := readable.Cut(d.Host, maxName)
 	a := webhooks.Alert{
 		Topic: webhooks.RevertedDisk, Subject: host, Since: d.Noticed, Title: "Volumes on " + host + " may lack their latest writes",
-		Cause: volumes.RevertedCause(host), Next: volumes.RevertedNextStep,
+		Cause: volumes.RevertedCause(host),
+		Next: "check the data of the volumes that `mezzo volumes --all --filter " + readable.QuoteWord(host) + "` lists; " +
+			"their snapshots may be newer",
 	}
 	if len(d.Volumes) > 0 {
 		a.Title += " (" + strings.Join(d.Volumes, ", ") + ")"
+		a.Next = volumes.RevertedStepFor(d.Volumes[0])
 	}
 	return a
 }

@@ -20,6 +20,7 @@ type Visibility struct {
 
 	policy  *access.Policy
 	caller  access.Caller
+	team    string // the current team of a lookup; see ChooseTeam
 	all     bool
 	decided map[access.Need]bool
 	mark    *byte // identifies this Visibility in the catalog without keeping the map decided in memory; nil only if all is set
@@ -95,8 +96,22 @@ func (vis *Visibility) seesServicesOf(team string) bool {
 	return vis.all || vis.allows(access.ViewServices, team, teams.Principal(team))
 }
 
-// owns reports whether t belongs to the caller, or to one of its teams.
+// ChooseTeam sets the current team of a lookup: the named one, or else the caller's default team, if it has one.
+func (vis *Visibility) ChooseTeam(named string) {
+	vis.team, _ = vis.policy.Team(vis.caller, named) // A team that the caller may not see has no visible tasks.
+}
+
+// isOfOtherTeam reports whether there is a current team, and t belongs to another one.
+func (vis *Visibility) isOfOtherTeam(t *task) bool {
+	team := teams.Of(t.account.principal)
+	return vis.team != "" && team != "" && team != vis.team
+}
+
+// owns reports whether t belongs to the caller, or to the current team. Without a current team, each of the caller's teams counts.
 func (vis *Visibility) owns(t *task) bool {
+	if vis.team != "" && teams.Of(t.account.principal) != "" {
+		return !vis.isOfOtherTeam(t)
+	}
 	return t.account.principal == vis.caller.Owner() || vis.policy.Owns(vis.caller, t.account.principal)
 }
 
@@ -114,6 +129,7 @@ func (p *permissions) addIf(permission api.Permission, allowed bool) {
 func (vis *Visibility) May(team, role, host string) []api.Permission {
 	p := permissions{}
 	p.addIf(api.MayManageServices, team != "" && vis.allows(access.ManageServices, team, teams.Principal(team)))
+	p.addIf(api.MayRepairServices, team != "" && vis.policy.MayRepair(vis.caller, team))
 	return append(append(p, vis.mayWithRole(role)...), vis.mayWithHost(host)...)
 }
 
@@ -150,5 +166,6 @@ func (vis *Visibility) mayWithTask(t *task) []api.Permission {
 		vis.allows(access.LaunchNestedSessionsUnderParent, user, owner) && vis.allows(access.AttachContainersInput, user, owner))
 	p.addIf(api.MayReadFiles, vis.mayReadFiles(t))
 	p.addIf(api.MayManageServices, t.inService && vis.allows(access.ManageServices, teams.Of(owner), owner))
+	p.addIf(api.MayRepairServices, t.inService && vis.policy.MayRepair(vis.caller, teams.Of(owner)))
 	return p
 }

@@ -23,7 +23,7 @@ var Unsecured = Problem{
 	"use a name below .localhost, or ask an admin to secure the cluster (docs/operation/securing.md)",
 }
 
-const waitOrUpload = "wait for the next attempt, or upload your own certificate with `mezzo sites certificate`"
+const waitOrUpload = "wait for the next attempt, or upload your own certificate, as docs/guides/https.md shows"
 
 var (
 	unserved              = Problem{"no agent serves the name", "run `mezzo sites`, which shows the problems of the agents' proxies"}
@@ -73,7 +73,7 @@ func (s *State) Describe(now time.Time, host string) sites.Certificate {
 		d.Source = sites.Uploaded
 		if c.Expires.Sub(now) <= uploadWarning {
 			d.Problem = "mezzo does not renew an uploaded certificate"
-			d.Next = "upload a new one with `mezzo sites certificate`, or use its flag --remove so that mezzo gets a certificate itself"
+			d.Next = "upload a new one, or run `mezzo sites certificate " + host + " --remove` so that mezzo gets a certificate itself"
 		}
 	}
 	if p := site.problem(); !site.Needed.IsZero() && p.Text != "" {

@@ -78,7 +78,7 @@ func (pl *Planner) ProposeCommand(cmd api.Command) *proposal.Proposal {
 	case cmd.Verb == api.RunNow:
 		pl.proposeRun(p, selected[0])
 	case cmd.Verb == api.Restart:
-		pl.proposeRestart(p, all, selected, cmd.Service != "", cmd.StopFirst)
+		pl.proposeRestart(p, all, selected, cmd)
 	case cmd.Verb == api.Rollback:
 		pl.proposeRollback(p, cmd)
 	case cmd.Verb == api.Retry:
@@ -215,8 +215,9 @@ func (pl *Planner) proposeRun(p *proposal.Proposal, s *state.Service) {
 
 // proposeRestart restarts the selected services, and those that follow them. A job, or another one-shot
 // command that has completed, runs again only if it was named. So does a migration that restored data lacks, and a
-// service that the file lacks and that a new service may have replaced. stopFirst is as in the command.
-func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.Service, named bool, stopFirst []string) {
+// service that the file lacks and that a new service may have replaced.
+func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.Service, cmd api.Command) {
+	named := cmd.Service != ""
 	if named && selected[0].Current.Spec.Job != nil {
 		pl.proposeRun(p, selected[0])
 		return
@@ -242,7 +243,9 @@ func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.S
 		if follows := restarted[s.Name]; replaced[s.Name] || follows != "" && mayFollow {
 			change := api.Change{Service: s.Name, Action: api.Update, Version: s.LastVersion + 1, Notes: updateNotes(s, s.Current.Spec, follows)}
 			digest := digestAfterRestart(s.Current)
-			if s.Current.Spec.Task.Image.AlwaysPull && s.Current.Spec.Task.Image.HasTag() {
+			if cmd.SameImage {
+				digest = s.Current.Digest
+			} else if s.Current.Spec.Task.Image.AlwaysPull && s.Current.Spec.Task.Image.HasTag() {
 				change.Notes = append(change.Notes, "asks the registry for the newest image")
 			}
 			p.Add(change, func() {
@@ -252,7 +255,7 @@ func (pl *Planner) proposeRestart(p *proposal.Proposal, all, selected []*state.S
 			p.Add(api.Change{Service: s.Name, Action: api.StartTasks, Version: s.CurrentNumber}, func() { workload.Start(s) })
 		}
 	}
-	pl.describeOutages(p, specs, stopFirst, false /* isRollback */)
+	pl.describeOutages(p, specs, cmd.StopFirst, false /* isRollback */)
 	volume.DescribeAnonymous(p, specs)
 }
 

@@ -16,7 +16,7 @@ const (
 	// lookingForRoom is the text of a wait that should be short.
 	lookingForRoom = "looking for capacity"
 	// unexplained is the text for a waiting task once the call has spent its work budget.
-	unexplained = "too many tasks of the team wait to explain each; `mezzo describe SERVICE` explains one"
+	unexplained = "too many tasks of the team wait to explain each; describe a single service to see its reason"
 )
 
 // Explanation says why a task waits.
@@ -101,7 +101,7 @@ func (p *Placer) explainAtVolume(r *request, v *state.Volume) Explanation {
 	if why := p.store.WhyNoRecovery(v); why != "" {
 		wayOn += "; if that disk is lost: " + why
 	} else if !v.IsHostPaths() {
-		wayOn = "or for an admin to run `mezzo recover " + v.Host + "`"
+		wayOn = "or for an admin or operator to run `mezzo recover " + v.Host + "`"
 	}
 	where := v.Host + ", which is away"
 	if successor != nil {

@@ -134,6 +134,9 @@ func (p *Proposal) RequireAnswers() {
 // Do adds a step for Apply.
 func (p *Proposal) Do(step func()) { p.steps = append(p.steps, step) }
 
+// HasSteps reports whether Apply would do anything.
+func (p *Proposal) HasSteps() bool { return len(p.steps) > 0 }
+
 // Add adds a change. step is nil if there is nothing to do.
 func (p *Proposal) Add(change api.Change, step func()) {
 	p.Plan.Changes = append(p.Plan.Changes, change)

@@ -170,6 +170,6 @@ func (t *Task) IsTooLarge() bool { return t.Resize != nil && t.Resize.TooLarge }
 // WhyTooLarge explains to users why the task keeps its old memory limit, and what they can do. Call it only if
 // IsTooLarge is true.
 func (t *Task) WhyTooLarge() string {
-	return fmt.Sprintf("uses more than %s, and keeps its old memory limit until it uses less; `mezzo restart` applies the new one now",
-		readable.MiB(float64(t.Resize.To.MemLimitMB)))
+	return fmt.Sprintf("uses more than %s, and keeps its old memory limit until it uses less; `mezzo restart %s` applies the new one now",
+		readable.MiB(float64(t.Resize.To.MemLimitMB)), t.Service().Title())
 }

@@ -187,7 +187,8 @@ func examine(s *state.Service) (f findings) {
 func (f *findings) explainMissingTask(s *state.Service, placer *placement.Placer) Message {
 	switch {
 	case len(f.failing) > 0 && f.failing[0].Done != "":
-		return say("%s stopped permanently; %s; `mezzo restart` starts it again", state.ReplicasText(len(f.failing)), LastFailure(s))
+		return say("%s stopped permanently; %s; `mezzo restart %s` starts it again",
+			state.ReplicasText(len(f.failing)), LastFailure(s), s.Title())
 	case len(f.failing) > 0:
 		return retrying(s, "next attempt in "+timeUntil(s, f.failing[0].NotBefore))
 	case len(f.unplaced) > 0:
@@ -359,7 +360,7 @@ func unopenedText(t *state.Task) string {
 // ServerErrorText explains why a task whose PortReason is reasons.ServerError is not ready.
 func ServerErrorText(t *state.Task) string {
 	return t.NotListening + ", and no old replica gave a server error for it; " +
-		"see `mezzo logs`, or add a health check if that is intended"
+		"see `mezzo logs " + t.Service().Title() + "`, or add a health check if that is intended"
 }
 
 // closedSiteReason returns the code for a task whose host name leads to a closed port, or "" if a slow start may explain that.

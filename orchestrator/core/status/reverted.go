@@ -27,7 +27,7 @@ func revertedText(s *state.Service) string {
 	for _, v := range s.Volumes {
 		if n := revertedHome(s.Store, v); n != nil && !s.Removed {
 			return "volume " + v.CurrentName() + " may lack its latest writes, because " + volumes.RevertedCause(n.Host) + ": " +
-				volumes.RevertedNextStep
+				volumes.RevertedStepFor(v.CurrentName())
 		}
 	}
 	return ""

@@ -78,7 +78,8 @@ func RecoveryStep(t *state.Task) string {
 			there = append(there, v)
 		}
 	}
-	return t.Node.NextStep(t.Store().RecoveryStep("if that machine is off, ask an admin to run `mezzo recover "+t.Host+"`", there...))
+	step := "if that machine is off, ask an admin or operator to run `mezzo recover " + t.Host + "`"
+	return t.Node.NextStep(t.Store().RecoveryStep(step, there...))
 }
 
 // isDiskElsewhere reports whether the disk of a task's agent belongs to an agent with another ID and another address.

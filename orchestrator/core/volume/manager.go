@@ -131,8 +131,8 @@ func (m *Manager) awaitedRestore(sl *state.Slot) *transfer.Transfer {
 
 // WhichCopy asks the user to choose among the copies of a volume.
 func WhichCopy(name string, hosts []string) string {
-	return fmt.Sprintf("volume %s has copies on %s; choose one with `mezzo volumes use AGENT %[1]s`", name,
-		strings.Join(hosts[:min(len(hosts), 5)], ", "))
+	return fmt.Sprintf("volume %s has copies on %s; choose one, as in `mezzo volumes use %[3]s %[1]s`", name,
+		strings.Join(hosts[:min(len(hosts), 5)], ", "), strings.Join(hosts[:min(len(hosts), 1)], ""))
 }
 
 // WhyMixed returns why no task may start with a volume, and the ways out. It returns "" if the volume is not marked.

@@ -220,5 +220,5 @@ func WhyUnreported(store *state.Store, v *state.Volume) string {
 			"`mezzo volumes rm %s` gives that data up", v.Host, v.CurrentName())
 	}
 	return v.Host + " may have data in its anonymous volume; " +
-		k.NextStep(v, store.RecoveryStep("if that is lost, ask an admin to run `mezzo recover "+v.Host+"`", v))
+		k.NextStep(v, store.RecoveryStep("if that is lost, ask an admin or operator to run `mezzo recover "+v.Host+"`", v))
 }

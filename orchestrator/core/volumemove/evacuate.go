@@ -238,10 +238,10 @@ func (g *group) planEviction(v *state.Volume) *transfer.Transfer {
 // instant, and the lease of every writer must have expired, so that no task runs twice.
 func (g *group) planFailover(v *state.Volume, lost time.Time) *transfer.Transfer {
 	t := g.planRecovery(v, false /* empty */)
-	manual := "; " + g.store.Cluster.NextStep(v, "an admin can run `mezzo recover "+v.Host+"` once the machine is off")
+	manual := "; " + g.store.Cluster.NextStep(v, "an admin or operator can run `mezzo recover "+v.Host+"` once the machine is off")
 	if n := g.store.Cluster.Nodes[v.Agent]; n != nil && n.ShutDown { // Its disk contains newer data than any snapshot.
 		forbid(t, "%s was shut down, and its volumes wait for it; %s", v.Host,
-			g.store.Cluster.NextStep(v, "an admin can run `mezzo recover "+v.Host+"` if it will not return"))
+			g.store.Cluster.NextStep(v, "an admin or operator can run `mezzo recover "+v.Host+"` if it will not return"))
 	}
 	for _, member := range g.recoveredWith(v) {
 		if !g.volumes.FailsOver(member.Name) {

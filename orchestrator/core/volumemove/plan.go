@@ -127,7 +127,8 @@ func (g *group) planMove(v *state.Volume, to *state.Node) *transfer.Transfer {
 	}
 	if _, presence := g.Locate(t.From); presence != transfer.Connected {
 		forbid(t, "%s does not answer; %s", v.Host,
-			g.store.Cluster.NextStep(v, g.store.RecoveryStep("if that machine is off, ask an admin to run `mezzo recover "+v.Host+"`", v)))
+			g.store.Cluster.NextStep(v, g.store.RecoveryStep(
+				"if that machine is off, ask an admin or operator to run `mezzo recover "+v.Host+"`", v)))
 	}
 	return g.complete(t, to)
 }
@@ -196,12 +197,12 @@ func (g *group) planRecovery(v *state.Volume, empty bool, unanswered ...string) 
 			"`mezzo volumes restore %[1]s --snapshot %.12[2]s --replace` takes the latest other one",
 			g.store.CurrentName(other.Volume), other.ID)
 	case doubt != "" && !empty:
-		forbid(t, "%s; an admin can run `mezzo recover %s` when that store can be read", doubt, v.Host)
+		forbid(t, "%s; an admin or operator can run `mezzo recover %s` when that store can be read", doubt, v.Host)
 	case len(lacking) > 0 && !empty && g.volumes.Snapshots.Searching():
 		forbid(t, "%s, as far as the restored masters know; start each machine that has joined since their backup. "+
-			"If all are up, an admin can start without that data, with `mezzo recover %s --empty`", none, v.Host)
+			"If all are up, an admin or operator can start without that data, with `mezzo recover %s --empty`", none, v.Host)
 	case len(lacking) > 0 && !empty:
-		forbid(t, "%s; an admin can start without that data, with `mezzo recover %s --empty`", none, v.Host)
+		forbid(t, "%s; an admin or operator can start without that data, with `mezzo recover %s --empty`", none, v.Host)
 	case len(lacking) > 0:
 		t.Warnings = append(t.Warnings, none+"; the services start without that data")
 	}

@@ -110,7 +110,8 @@ func (m *Mover) start(
 		}
 		out.Transfers = append(out.Transfers, m.volumes.ShowTransfer(t.Show()))
 	}
-	out.Notes = r.Plan.Notes
+	isPossible := func(t *transfer.Transfer) bool { return !isImpossible(t) }
+	out.Notes, out.Idle = r.Plan.Notes, req.Kind == api.Recover && !r.HasSteps() && !slices.ContainsFunc(plan, isPossible)
 	if req.DryRun {
 		return out, nil
 	}

@@ -111,7 +111,7 @@ func (m *Message) Text() string {
 		lines = append(lines, n.text())
 	}
 	if m.Omitted > 0 {
-		lines = append(lines, fmt.Sprintf("%d more notices are left out. `mezzo services` shows the state now.", m.Omitted))
+		lines = append(lines, fmt.Sprintf("%d more notices are left out. `mezzo services --all` shows the state now.", m.Omitted))
 	}
 	return strings.Join(lines, "\n")
 }

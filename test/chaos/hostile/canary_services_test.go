@@ -71,7 +71,7 @@ func (p *prober) useServices(victim known) {
 				api.Path, api.VersionsPath, api.RunsPath, api.VolumesPath, api.TraefikPath, api.PrometheusPath, api.MetricsPath,
 				api.TransfersPath, api.ReleasesPath, api.FailuresPath, api.CommandsPath, api.OneOffQueuesPath,
 				api.ScrapeTargetsPath, api.ScrapePath,
-				api.SnapshotsPath, api.OneOffHistoryPath, api.OversizedPath, sites.Path, sites.LogPath,
+				api.SnapshotsPath, api.OneOffHistoryPath, api.OversizedPath, api.OwnersPath, sites.Path, sites.LogPath,
 			} {
 				p.send(path, http.MethodGet, p.cluster.Master, path+query, http.Header{}, nil)
 			}

@@ -228,6 +228,7 @@ func (c *checker) useOneOffs(cluster *native.Cluster) {
 	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "big"}`)
 	c.succeed("GET /services/one-offs/history", "GET /services/one-offs/ends?id=big&from=0", "GET /services/one-offs/next?id=big")
 	c.succeed("GET /services/oversized")
+	c.succeed("GET /services/owners")
 	c.expect(http.StatusOK, "POST /services/one-offs/defaults", `{"preemptible": false}`)
 	c.expect(http.StatusOK, "POST /services/one-offs/retry", `{"id": "big"}`)
 	c.expect(http.StatusOK, "POST /services/one-offs/kill", `{"id": "big"}`)

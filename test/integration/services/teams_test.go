@@ -161,7 +161,7 @@ func (c *company) addSecondTeam(shop string) {
 	c.op.Succeeds(t, "uses the team payments", "team", "use", "payments")
 	c.op.Succeeds(t, "commands are about the team payments", "whoami")
 	c.op.Succeeds(t, "payments", "context")
-	c.op.Succeeds(t, "--all` lists those of team default", "services")
+	c.op.Succeeds(t, "--all lists those of other teams", "services")
 	c.listOneTeam()
 	c.op.Typing("other").Must(t, "secret", "put", "key")
 	c.op.Succeeds(t, "team default has a project shop too", "up", "--dry-run", shop)

@@ -100,6 +100,7 @@ export interface Command {
   project?: string;
   release?: number;
   replicas?: number;
+  same_image?: boolean;
   service?: string;
   stop_first?: string[];
   team?: string;
@@ -668,6 +669,7 @@ export type State = "waiting" | "starting" | "running" | "updating" | "rolling_b
 export interface Status {
   blocked_jobs?: BlockedJobs[];
   last_event: string;
+  no_team?: boolean;
   projects: Project[] | null;
   unknown_teams?: string[];
 }

@@ -198,6 +198,7 @@ export type Permission =
   | "exec"
   | "read_files"
   | "manage_services"
+  | "repair_services"
   | "teardown"
   | "drain"
   | "deactivate"
@@ -561,7 +562,7 @@ export interface RoleShares {
 export interface Lookup {
   /** Task is not set if the ref matches no task, or is ambiguous. It has no Others, and no record unless ?archive= is set. */
   task?: TaskDetail;
-  /** Task belongs to the caller */
+  /** Task belongs to the caller, or to Team */
   own?: boolean;
   /** that of Task, unless the master has forgotten it */
   agent?: Agent;
@@ -573,8 +574,12 @@ export interface Lookup {
   contested?: boolean;
   /** the caller has one */
   own_namesake?: boolean;
-  /** one of another owner that has not ended */
+  /** one of another owner that has not ended; of another team only if its ID is the ref */
   rival?: Task;
+  /** Team is the team that the request names, or else the caller's default team. Its tasks come before those of other teams. */
+  team?: string;
+  /** there is no such team */
+  no_team?: boolean;
   /** as in List */
   guess?: string;
   /** Reconnecting counts the agents that have yet to report their tasks to a new leader. The task may be one of those. */
@@ -787,7 +792,7 @@ export interface TaskDetail extends Task {
   sandbox?: string;
   stdout?: string;
   stderr?: string;
-  /** of MayKill, MayExec, MayReadFiles and MayManageServices */
+  /** of MayKill, MayExec, MayReadFiles, MayManageServices and MayRepairServices */
   may: Permission[];
 }
 

@@ -1004,6 +1004,7 @@ class ServicesCommand(TypedDict):
     project: NotRequired[str]
     release: NotRequired[int]
     replicas: NotRequired[int]
+    same_image: NotRequired[bool]
     service: NotRequired[str]
     stop_first: NotRequired[list[str]]
     team: NotRequired[str]
@@ -1506,6 +1507,13 @@ class ServicesOversizedList(TypedDict):
     unknown_teams: NotRequired[list[str]]
 
 
+class ServicesOwners(TypedDict):
+    """Owners is the answer to GET /services/owners, which says in which teams a name exists."""
+
+    teams: NotRequired[list[str] | None]
+    unknown_teams: NotRequired[list[str]]
+
+
 class ServicesPlan(TypedDict):
     """Plan lists what a request would change, or has changed."""
 
@@ -1642,6 +1650,7 @@ class ServicesReleaseFailure(TypedDict):
 class ServicesReleases(TypedDict):
     """Releases has the kept releases of the selected projects, the newest first for each project."""
 
+    no_team: NotRequired[bool]
     releases: NotRequired[list[ServicesRelease] | None]
     unknown_teams: NotRequired[list[str]]
 
@@ -1850,6 +1859,7 @@ class ServicesStatus(TypedDict):
 
     blocked_jobs: NotRequired[list[ServicesBlockedJobs]]
     last_event: str
+    no_team: NotRequired[bool]
     projects: NotRequired[list[ServicesProject] | None]
     unknown_teams: NotRequired[list[str]]
 
@@ -1992,6 +2002,8 @@ class ServicesTransferVolume(TypedDict):
 class ServicesTransfers(TypedDict):
     """Transfers lists transfers, or plans of them, by team and then the oldest first. Ended ones are kept for a day."""
 
+    forbidden: NotRequired[int]
+    idle: NotRequired[bool]
     notes: NotRequired[list[str]]
     transfers: NotRequired[list[ServicesTransfer] | None]
     unknown_teams: NotRequired[list[str]]
@@ -2094,6 +2106,7 @@ class ServicesVolumes(TypedDict):
     """Volumes has the volumes of the selected projects, also of those that were removed."""
 
     copies: NotRequired[list[ServicesOldCopy]]
+    no_team: NotRequired[bool]
     origins: NotRequired[list[ServicesOrigin]]
     unknown_teams: NotRequired[list[str]]
     volumes: NotRequired[list[ServicesVolume] | None]
@@ -2936,11 +2949,13 @@ class ViewsLookup(TypedDict):
     incomplete: NotRequired[str]
     lost: NotRequired[list[str]]
     matches: list[ViewsTask]
+    no_team: NotRequired[bool]
     own: NotRequired[bool]
     own_namesake: NotRequired[bool]
     reconnecting: NotRequired[int]
     rival: NotRequired[ViewsTask]
     task: NotRequired[ViewsTaskDetail]
+    team: NotRequired[str]
     total: int
 
 
@@ -3022,7 +3037,7 @@ class ViewsOverview(TypedDict):
     used: ViewsUsage
 
 
-ViewsPermission: TypeAlias = 'Literal["kill", "exec", "read_files", "manage_services", "teardown", "drain", "deactivate", "reactivate", "set_quota", "set_weight"]'
+ViewsPermission: TypeAlias = 'Literal["kill", "exec", "read_files", "manage_services", "repair_services", "teardown", "drain", "deactivate", "reactivate", "set_quota", "set_weight"]'
 
 
 class ViewsPreemptions(TypedDict):

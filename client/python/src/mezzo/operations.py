@@ -343,6 +343,11 @@ class Operations:
         request = Request("GET", "/services/oversized", query={"team": team})
         return cast('api.ServicesOversizedList', self.transport.json(request))
 
+    def find_owners(self, *, project: str | None = None, service: str | None = None, data: str | None = None, job: str | None = None, volume: str | None = None, site: str | None = None) -> api.ServicesOwners:
+        """List the teams that have a name."""
+        request = Request("GET", "/services/owners", query={"project": project, "service": service, "data": data, "job": job, "volume": volume, "site": site})
+        return cast('api.ServicesOwners', self.transport.json(request))
+
     def plan(self, body: api.ServicesSubmission) -> api.ServicesPlan:
         """Find out what a submission would change."""
         request = Request("POST", "/services/plan", body=body)

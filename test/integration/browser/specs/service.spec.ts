@@ -163,7 +163,7 @@ test("a service that is down comes first, with its cause and the next step", asy
   await expect(page.getByRole("main").locator(".status.tone-ok", { hasText: "healthy" }).first()).toBeVisible();
   await mezzo("bob", "kill", `${project}/db`);
   await expect(page.getByRole("main").locator(".status.tone-bad", { hasText: "down" }).first()).toBeVisible();
-  const next = `Next: run mezzo logs --previous ${project}/db --team=bob`;
+  const next = new RegExp(`Next: run mezzo logs --previous ${project}/db --team[= ]bob`);
   await expect(page.getByRole("main")).toContainText(next);
   await section(page, "Overview");
   await expect(page.locator(".problems li").first()).toContainText(next);
