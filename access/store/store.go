@@ -319,7 +319,10 @@ func (st *Store) commit(ctx context.Context, c directory.Change) error {
 		return err
 	}
 	st.Refresh()
-	return st.adopt(sealed) // in case the replica has not applied the entry yet
+	if st.state().Version >= next.Version {
+		return nil
+	}
+	return st.adopt(sealed) // the replica has not applied the entry yet
 }
 
 func (st *Store) versionInLog() uint64 {

@@ -175,12 +175,12 @@ func (a *applier) perform(ctx context.Context, f *file, state *reader, plan *clu
 	if me := f.Accounts[p.caller]; me != nil && me.Secret.IsAtHand() && me.Secret.Same {
 		p.secret = me.Secret.Value
 	}
-	done := 0
-	for ; done < len(plan.Steps); done++ {
-		s := &plan.Steps[done]
+	steps, done := clusterspec.Batched(plan.Steps), 0
+	for ; done < len(steps); done++ {
+		s := &steps[done]
 		if err := p.perform(ctx, s); err != nil {
 			failed = fmt.Errorf("%s: %s: %w\n%d of the plan's %d steps are done; run the command again for the others",
-				f.place(s.Line), output.OneLine(s.What), err, done, len(plan.Steps))
+				f.place(s.Line), output.OneLine(s.What), err, done, len(steps))
 			break
 		}
 	}

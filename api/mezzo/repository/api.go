@@ -64,7 +64,7 @@ func (w Warning) String() string { return w.Message + ": " + w.Fix }
 
 // Bucket is a place on an S3 server.
 type Bucket struct {
-	URL      string `json:"url"`                // "s3://BUCKET" or "s3://BUCKET/PREFIX"
+	URL      string `json:"url"`                // as in s3://BUCKET or s3://BUCKET/PREFIX
 	Endpoint string `json:"endpoint,omitempty"` // "https://HOST[:PORT]", or with http
 	Region   string `json:"region,omitempty"`
 	CA       string `json:"ca,omitempty"` // as in Setting
@@ -131,7 +131,7 @@ type Change struct {
 
 // Setting has all that is needed to use a bucket.
 type Setting struct {
-	URL       string `json:"url"`      // "s3://BUCKET" or "s3://BUCKET/PREFIX"
+	URL       string `json:"url"`      // as in s3://BUCKET or s3://BUCKET/PREFIX
 	Endpoint  string `json:"endpoint"` // "https://HOST[:PORT]", or with http
 	Region    string `json:"region,omitempty"`
 	AccessKey string `json:"access_key"`

@@ -182,3 +182,27 @@ func (p *planner) changeRule(c *Change, key RuleKey, do string, grants bool) {
 	}
 	p.step(when, c, line, Step{Rule: change})
 }
+
+// Batched returns fewer steps with the same effect, by joining neighbours that differ only in the object of a rule. Each request
+// makes the masters store and send all accounts and rules.
+func Batched(steps []Step) (fewer []Step) {
+	const maxObjects = 100 // as many as the leader accepts, in a body that is small enough
+	for _, s := range steps {
+		if last := len(fewer) - 1; last >= 0 && differInObjects(fewer[last].Rule, s.Rule) && len(fewer[last].Rule.Objects) < maxObjects {
+			joined := *fewer[last].Rule
+			joined.Objects = slices.Concat(joined.Objects, s.Rule.Objects)
+			fewer[last].Rule = &joined
+		} else {
+			fewer = append(fewer, s)
+		}
+	}
+	return fewer
+}
+
+// differInObjects reports whether two changes, which may be nil, do the same for named objects.
+func differInObjects(a, b *accounts.RuleChange) bool {
+	if a == nil || b == nil || len(a.Objects) == 0 || len(b.Objects) == 0 {
+		return false
+	}
+	return a.Do == b.Do && a.Principal == b.Principal && a.Action == b.Action
+}

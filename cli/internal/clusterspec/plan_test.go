@@ -216,6 +216,22 @@ func TestStatesThatNoFileHas(t *testing.T) {
 	}
 }
 
+func TestBatched(t *testing.T) {
+	const file = `permissions:
+- {allow: a@b, action: run_tasks}
+- {allow: a@b, action: run_tasks, objects: [u, v]}
+- {allow: c@d, action: run_tasks, objects: [u]}
+- {deny: c@d, action: run_tasks, objects: [v, w]}`
+	var got []string
+	for _, s := range Batched(planOf(t, file, stateOf(t, "teams: {}", ""), false).Steps) {
+		got = append(got, fmt.Sprint(*s.Rule))
+	}
+	want := []string{"{allow a@b run_tasks []}", "{allow a@b run_tasks [u v]}", "{allow c@d run_tasks [u]}", "{deny c@d run_tasks [v w]}"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // TestDocument checks that a file with awkward names and values describes the cluster that it was written for, and applies to a new one.
 func TestDocument(t *testing.T) {
 	have := stateOf(t, `
