@@ -704,7 +704,7 @@ class RepositoryBucket(TypedDict):
     ca: NotRequired[str]
     endpoint: NotRequired[str]
     region: NotRequired[str]
-    url: Literal["s3://BUCKET", "s3://BUCKET/PREFIX"]
+    url: str
 
 
 RepositoryChange = TypedDict("RepositoryChange", {
@@ -760,7 +760,7 @@ class RepositorySetting(TypedDict):
     moved: NotRequired[bool]
     region: NotRequired[str]
     secret_key: str
-    url: Literal["s3://BUCKET", "s3://BUCKET/PREFIX"]
+    url: str
 
 
 class RepositoryStatus(TypedDict):
