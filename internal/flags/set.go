@@ -25,7 +25,7 @@ type Set struct {
 
 // entry is a registered flag.
 type entry struct {
-	usage  string
+	usage  string             // its help text
 	isBool bool               // it can be written as --name and --no-name
 	isPath bool               // a value file:///path is a path, not the content of a file
 	isWord bool               // no valid value contains "#", so in a file that always starts a comment
