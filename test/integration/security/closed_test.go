@@ -135,7 +135,7 @@ func TestClosedCluster(t *testing.T) {
 	root.Master = addrs[1]
 	root.Succeeds(t, "site", "ps", "--team=web")
 	root.Succeeds(t, "private", "logs", "site")
-	root.Succeeds(t, "inside", "exec", "site", "echo", "inside")
+	root.Succeeds(t, "inside", "exec", "--team=web", "site", "echo", "inside")
 	bin, err := filepath.Abs(native.Binary(t))
 	if err != nil {
 		t.Fatal(err)
