@@ -131,7 +131,8 @@ func (p *planner) permissions() {
 		case have == nil:
 			p.changeRule(p.change(Create, "permission", key.order(want.Allow).String()), key, want.verb(), want.Allow)
 		case have.Allow != want.Allow:
-			p.changeRule(p.change(Update, "permission", key.order(want.Allow).String(), have.verb()+" -> "+want.verb()), key, want.verb(), want.Allow)
+			c := p.change(Update, "permission", key.order(want.Allow).String(), have.verb()+" -> "+want.verb())
+			p.changeRule(c, key, want.verb(), want.Allow)
 		}
 	}
 	isGone := func(team string) bool { return p.have.Teams[team] == nil && p.want.Teams[team] == nil }
