@@ -63,7 +63,7 @@ func TestRolesAsTeams(t *testing.T) {
 	c.launch("eng/web", "n", "t", 0)
 	c.pass(time.Second)
 	equal(t, "with a framework", names(&Query{Teams: true}), "[* default eng/web]")
-	for name, unused := range map[string]bool{"default": false, "eng/web": false, "eng": false, "en": true, "defualt": true} {
+	for name, unused := range map[string]bool{"default": false, "eng/web": false, "eng": false, "en": true, "defaults": true} {
 		equal(t, name+" is unused", must(c.Role(admin(), &Query{ID: name})).Unused, unused)
 	}
 }

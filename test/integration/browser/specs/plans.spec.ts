@@ -144,3 +144,17 @@ test("a service offers only the commands that the leader would accept", async ({
   await expect(actions).toHaveText([]); // Its run is still active.
   await mezzo("bob", "down", "-d", project);
 });
+
+test("an operator may restart another team's service, but not scale it", async ({ page }) => {
+  const name = unique("ops");
+  const secret = await mezzo("test", "user", "add", name, "--access=operator", "--no-team");
+  await page.goto(`${await follower()}#/services/ann/shop/web`);
+  await page.getByLabel("User name").fill(name);
+  await page.getByLabel("Secret").fill(secret);
+  await button(page, "Log in").click();
+  await expect(page.locator(".page-head").getByRole("button")).toHaveText(["Restart"]);
+  await button(page, "Restart").click();
+  const dialog = page.getByRole("dialog");
+  await expect(dialog).toContainText("mezzo restart shop/web --team=ann");
+  await expect(button(dialog, "Restart")).toBeEnabled(); // Other tests look at this service, so it stays as it is.
+});
