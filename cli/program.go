@@ -10,13 +10,14 @@ import (
 
 // These are the parts of package cmdutil that a program needs to run the commands, and to add its own.
 type (
-	Deps         = cmdutil.Deps         // the streams, environment and logins of the process
-	Terminal     = cmdutil.Terminal     // a screen that a command refreshes
-	Keyboard     = cmdutil.Keyboard     // an interactive terminal
-	Membership   = cmdutil.Membership   // what this machine is in a cluster
-	ProjectFlags = cmdutil.ProjectFlags // the flags before the command
-	Cluster      = cmdutil.Cluster      // the flags that choose a cluster
-	ExitError    = cmdutil.ExitError    // an error with an exit code
+	Deps          = cmdutil.Deps          // the streams, environment and logins of the process
+	Terminal      = cmdutil.Terminal      // a screen that a command refreshes
+	Keyboard      = cmdutil.Keyboard      // an interactive terminal
+	Membership    = cmdutil.Membership    // what this machine is in a cluster
+	ProjectFlags  = cmdutil.ProjectFlags  // the flags before the command
+	Cluster       = cmdutil.Cluster       // the flags that choose a cluster
+	RewordedError = cmdutil.RewordedError // an error with another text
+	ExitError     = cmdutil.ExitError     // an error with an exit code
 )
 
 // DefaultMaster is the address that commands use if nothing names a cluster.

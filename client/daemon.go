@@ -2,12 +2,12 @@ package client
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"net/url"
 
 	"mezzo/api/mezzo/backup"
+	"mezzo/api/mezzo/failure"
 	"mezzo/client/login"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
@@ -64,7 +64,7 @@ func (d Daemon) Download(ctx context.Context, r Request, use func(io.Reader) err
 	defer resp.Body.Close()
 	err = use(guard.Reader(resp.Body))
 	if reason, _ := url.QueryUnescape(resp.Trailer.Get(backup.ErrorTrailer)); reason != "" {
-		return errors.New(reason)
+		return failure.Failed.Errorf("%s", reason)
 	}
 	return guard.Explain(err)
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/client/leader"
 	"mezzo/internal/httpcall"
@@ -38,6 +39,17 @@ type NoLeaderError struct {
 func (e *NoLeaderError) Error() string { return e.cause.Error() }
 
 func (e *NoLeaderError) Unwrap() error { return e.cause }
+
+// FailureReason returns the reason of the search. If a leader has refused each attempt, its refusal has the reason.
+func (e *NoLeaderError) FailureReason() failure.Reason {
+	switch {
+	case e.Search != nil:
+		return e.Search.FailureReason()
+	case StatusOf(e.cause) != 0:
+		return ""
+	}
+	return failure.NoLeader
+}
 
 // noLeader returns the error for a search that has ended without a leader.
 func noLeader(e *leader.NotFoundError) *NoLeaderError {

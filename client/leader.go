@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/client/leader"
 	"mezzo/client/login"
 	"mezzo/internal/httpcall"
@@ -76,7 +77,7 @@ func (c *Client) WithLeader(ctx context.Context, repeatable bool, send func(ctx 
 		case err == nil || ctx.Err() != nil || !IsTransient(err):
 			return c.advise(err)
 		case !repeatable && !isUnperformed(err):
-			return fmt.Errorf("%w; the change may or may not have been made: check before you try again", err)
+			return uncertain(err)
 		case time.Since(start) > slowFactor*c.cfg.LeaderTimeout:
 			return c.advise(&NoLeaderError{cause: err})
 		case time.Since(start) > ElectionTime:
@@ -86,6 +87,14 @@ func (c *Client) WithLeader(ctx context.Context, repeatable bool, send func(ctx 
 			return err
 		}
 	}
+}
+
+// uncertain returns the error for a change that has failed with the transient error err, and that a leader may have performed.
+func uncertain(err error) error {
+	if failure.Of(err) == failure.Exhausted { // Mesos's API refuses a call beyond a limit with 503
+		return err
+	}
+	return failure.Uncertain.Errorf("%w; the change may or may not have been made: check before you try again", err)
 }
 
 // GiveUp returns the error with which a search for the leader ends, or nil if it should go on.
@@ -98,7 +107,7 @@ func (c *Client) GiveUp(e *leader.NotFoundError) error {
 	case e.Silent:
 		limit *= slowFactor
 	case e.Up == 0 && !IsTransient(e.Cause): // such as a wrong certificate
-		return fmt.Errorf("connect to %s: %w", strings.Join(e.Asked, ", "), e.Cause)
+		return failure.NoMaster.Default(fmt.Errorf("connect to %s: %w", strings.Join(e.Asked, ", "), e.Cause))
 	case e.Up == 0 && !c.cfg.Announced:
 		limit = 0
 	}

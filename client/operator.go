@@ -9,6 +9,7 @@ import (
 
 	"mezzo/api/mesos/codec"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 )
 
 // operatorPath is the path of Mesos's operator API, at masters and agents.
@@ -51,7 +52,7 @@ func (c *Client) Get(ctx context.Context, t master.Call_Type) (*master.Response,
 	// If the address is that of an agent by mistake, the call may still succeed, because the agent API
 	// uses the same enum numbers for different calls.
 	if got := resp.GetType().String(); err == nil && got != t.String() {
-		return nil, fmt.Errorf("call %s: the answer is %s, so this program is not a master", t, got)
+		return nil, failure.NoMaster.Errorf("call %s: the answer is %s, so this program is not a master", t, got)
 	}
 	return resp, err
 }

@@ -87,6 +87,7 @@ var errMethod = fmt.Errorf("this path does not take that method: %w", errs.Unsup
 
 // refuse answers with an error in the format of the OCI distribution protocol.
 func (s *Store) refuse(w http.ResponseWriter, r *http.Request, err error) {
+	httpserve.Explain(w, err)
 	status, code := httpserve.Status(refusal.OCI, err), "DENIED"
 	subject := "BLOB"
 	if strings.Contains(r.URL.Path, kindManifest) {

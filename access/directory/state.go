@@ -14,6 +14,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/wire/grant"
 )
@@ -123,7 +124,7 @@ func (s *State) Apply(now time.Time, change Change) (*State, error) {
 	case s.Version != 0 && bytes.Equal(before, after):
 		return s, nil
 	case len(after) > MaxBytes && len(after) > len(before)+removalBytes:
-		return nil, fmt.Errorf("the accounts and rules would take more than %d MiB: remove some: %w", MaxBytes>>20, errs.Invalid)
+		return nil, failure.Exhausted.Errorf("the accounts and rules would take more than %d MiB: remove some: %w", MaxBytes>>20, errs.Invalid)
 	}
 	return next, nil
 }
@@ -217,7 +218,8 @@ func Add(name string, l Login) Change {
 			return err
 		}
 		if s.Accounts[name].Login != nil {
-			return fmt.Errorf("the account %s exists already; `mezzo user passwd` and `mezzo user set` change it: %w", name, errs.Conflict)
+			return failure.Exists.Errorf("the account %s exists already; `mezzo user passwd` and `mezzo user set` change it: %w",
+				name, errs.Conflict)
 		}
 		s.noteNewHolder(name)
 		s.put(name, Account{Login: &l, Locked: s.Accounts[name].lockOutlastsLogin(name)})
@@ -359,7 +361,7 @@ func PutOrders(orders []access.Order) Change {
 			case found:
 				s.Orders[i] = o
 			case len(s.Orders) >= maxOrders:
-				return fmt.Errorf("a cluster can have at most %d rules: remove some: %w", maxOrders, errs.Invalid)
+				return failure.Exhausted.Errorf("a cluster can have at most %d rules: remove some: %w", maxOrders, errs.Invalid)
 			default:
 				s.Orders = slices.Insert(s.Orders, i, o)
 			}
@@ -389,7 +391,7 @@ func (s *State) checkSubject(o access.Order) error {
 		}
 	}
 	if others >= maxRanges {
-		return fmt.Errorf("%s has %d rules for %s, which is the limit: use fewer and larger ranges: %w",
+		return failure.Exhausted.Errorf("%s has %d rules for %s, which is the limit: use fewer and larger ranges: %w",
 			o.Principal, others, o.Action, errs.Invalid)
 	}
 	a, team := s.Accounts[o.Principal], "TEAM"

@@ -7,6 +7,7 @@ import (
 
 	"mezzo/access"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/teams"
 )
 
@@ -63,9 +64,9 @@ func AddTeam(team string) Change {
 		case err != nil:
 			return err
 		case s.HasTeam(team):
-			return fmt.Errorf("the team %s exists already; `mezzo team join` adds members: %w", team, errs.Conflict)
+			return failure.Exists.Errorf("the team %s exists already; `mezzo team join` adds members: %w", team, errs.Conflict)
 		case len(s.Teams)+1 >= teams.Max:
-			return fmt.Errorf("a cluster can have at most %d teams: remove some: %w", teams.Max, errs.Invalid)
+			return failure.Exhausted.Errorf("a cluster can have at most %d teams: remove some: %w", teams.Max, errs.Invalid)
 		}
 		s.Teams = append(s.Teams, team)
 		slices.Sort(s.Teams)
@@ -114,7 +115,8 @@ func Join(team string, names ...string) Change {
 			case slices.Contains(a.Teams, team):
 				continue
 			case len(a.Teams) >= maxTeamsOfLogin:
-				return fmt.Errorf("%s is in %d teams, which is the limit; leave one with `mezzo team leave`: %w", name, maxTeamsOfLogin, errs.Invalid)
+				return failure.Exhausted.Errorf("%s is in %d teams, which is the limit; leave one with `mezzo team leave`: %w",
+					name, maxTeamsOfLogin, errs.Invalid)
 			}
 			a.Teams = slices.Sorted(slices.Values(append([]string{team}, a.Teams...)))
 			s.Accounts[name] = a

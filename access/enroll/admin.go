@@ -10,6 +10,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/api/errs"
 	"mezzo/api/lazy"
+	"mezzo/api/mezzo/failure"
 )
 
 // RotateToken invalidates all join tokens for machines of kind k, and returns a new one. Like the
@@ -142,7 +143,7 @@ func findMachine(all []MachineState, name string) (MachineState, error) {
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return MachineState{}, fmt.Errorf("%d machines match %q; name one by its ID, which `mezzo admin authority` shows: %w",
+		return MachineState{}, failure.Invalid.Errorf("%d machines match %q; name one by its ID, which `mezzo admin authority` shows: %w",
 			len(found), name, errs.Conflict)
 	case slices.ContainsFunc(all, func(s MachineState) bool { return s.Revoked && (s.ID == name || s.Name == name) }):
 		return MachineState{}, fmt.Errorf("%s is already revoked: %w", name, errs.Conflict)

@@ -85,6 +85,7 @@ func decodeCall(w http.ResponseWriter, r *http.Request, into any) bool {
 // hasStore reports whether the master has a Store. If not, it writes the response.
 func (a *API) hasStore(w http.ResponseWriter) bool {
 	if a.store == nil {
+		httpserve.Explain(w, errs.Unsupported)
 		httpserve.Refuse(w, http.StatusBadRequest, "this master runs without certificates, and has only its files --credentials "+
 			"and --acls: edit those, or secure the cluster as docs/operation/securing.md says")
 	}

@@ -260,7 +260,7 @@ func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
 	if httpserve.IsOwn(w) {
 		httpserve.Fail(w, err)
 	} else {
-		httpserve.SetReason(w, reasons.Of(err))
+		httpserve.Explain(w, err)
 		http.Error(w, err.Error(), status)
 	}
 }

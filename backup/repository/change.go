@@ -9,6 +9,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/audit"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/repository"
 )
 
@@ -84,7 +85,8 @@ func (s *settings) set(b api.Setting) error {
 	case i >= 0:
 		s.Buckets[i] = b
 	case len(s.Buckets) >= maxBuckets:
-		return fmt.Errorf("the masters know %d buckets: drop one with `mezzo admin repository forget`: %w", maxBuckets, errs.Conflict)
+		return failure.Exhausted.Errorf("the masters know %d buckets: drop one with `mezzo admin repository forget`: %w",
+			maxBuckets, errs.Conflict)
 	default:
 		s.Buckets = append(s.Buckets, b)
 	}
@@ -109,7 +111,7 @@ func (s *settings) forget(url string) error {
 func (s *settings) adopt(text string, now time.Time) error {
 	s.Keys = slices.DeleteFunc(s.Keys, func(k key) bool { return k.Text == text })
 	if len(s.Keys) >= maxKeys {
-		return fmt.Errorf("the cluster has %d keys, which is the most: %w", maxKeys, errs.Conflict)
+		return failure.Exhausted.Errorf("the cluster has %d keys, which is the most: %w", maxKeys, errs.Conflict)
 	}
 	s.Keys = slices.Insert(s.Keys, 0, key{Text: text, Kept: now})
 	return nil

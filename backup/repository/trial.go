@@ -13,6 +13,7 @@ import (
 	"github.com/kopia/kopia/repo/blob"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/repository"
 	repoclient "mezzo/client/repository"
 )
@@ -40,7 +41,7 @@ func tryBucket(ctx context.Context, b api.Setting) error {
 		err = fmt.Errorf("%s has not answered the leading master within %v: check --endpoint", place.DisplayName(), tryTimeout)
 	}
 	if err != nil {
-		return fmt.Errorf("nothing was changed: %s: %w", errs.Text(err), errs.Invalid)
+		return failure.Failed.Errorf("nothing was changed: %s: %w", errs.Text(err), errs.Invalid)
 	}
 	return nil
 }

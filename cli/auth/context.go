@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/client/login"
@@ -148,7 +149,8 @@ func contextAuthorityCommand(d cmdutil.Deps) *cobra.Command {
 				l = localLogin(cmd.Context(), d, flags)
 			}
 			if l.Authority == "" {
-				return errors.New("this context has no CA certificate: run `mezzo login`, or copy identity/authority.crt from a master's work_dir")
+				return failure.Unauthenticated.Errorf("this context has no CA certificate: run `mezzo login`, " +
+					"or copy identity/authority.crt from a master's work_dir")
 			}
 			_, err = fmt.Fprint(d.Stdout, l.Authority)
 			return err
@@ -173,7 +175,7 @@ func localLogin(ctx context.Context, d cmdutil.Deps, flags cmdutil.ClusterFlags)
 func contextEditCommand(
 	d cmdutil.Deps, use, exampleArgs, short string, args cobra.PositionalArgs, edit func(all *login.Contexts, args []string) (string, error),
 ) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: use, Short: short, Args: args, ValidArgsFunction: cmdutil.CompleteContexts(d),
 		Example: "  mezzo context " + strings.Fields(use)[0] + " " + exampleArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -189,6 +191,8 @@ func contextEditCommand(
 			return err
 		},
 	}
+	addOutputFlag(cmd, &d)
+	return cmd
 }
 
 func useContext(all *login.Contexts, args []string) (string, error) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/client/login"
@@ -56,7 +56,7 @@ func KubeconfigCommand(d cmdutil.Deps) *cobra.Command {
 			return op.PrintAny(kubeFields{"apiVersion": execVersion, "kind": "ExecCredential", "status": status})
 		}
 		if team == "" || strings.Contains(team, "/") {
-			return errors.New("a namespace is a team whose name has no slash; choose one with --team")
+			return failure.Invalid.Errorf("a namespace is a team whose name has no slash; choose one with --team")
 		}
 		leader, err := leaderAddress(ctx, op, l)
 		if err != nil {
@@ -103,7 +103,7 @@ func kubeUser(l login.Login, team string, embed bool) (kubeFields, error) {
 	case token == "" && l.Secret == "":
 		return kubeFields{}, nil
 	case token == "" && !embed:
-		return nil, errors.New("this cluster has no tokens; add --token to put your password into the file")
+		return nil, failure.Unsupported.Errorf("this cluster has no tokens; add --token to put your password into the file")
 	case token == "":
 		return kubeFields{"username": l.Principal, "password": l.Secret}, nil
 	case embed:

@@ -17,6 +17,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/accounts"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/web"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/client"
@@ -61,6 +62,7 @@ func LoginCommand(d cmdutil.Deps) *cobra.Command {
 		},
 	}
 	flags.Add(c, d)
+	addOutputFlag(c, &l.d)
 	c.Flags().StringVar(&l.authorityFile, "ca-cert", "", "`file` with the cluster's CA certificate")
 	c.Flags().BoolVar(&l.plaintext, "plaintext", false, "send the secret without encryption if the cluster has no certificates")
 	c.Flags().BoolVar(&l.sso, "sso", false, "sign in with your organization's account, in a browser on any machine")
@@ -90,7 +92,21 @@ func LogoutCommand(d cmdutil.Deps) *cobra.Command {
 		},
 	}
 	flags.Add(c, d)
+	addOutputFlag(c, &d)
 	return c
+}
+
+// addOutputFlag adds -o to a command that has no result, so that a script can get its errors as JSON. With -o json, the command's
+// confirmation goes to stderr. d must be what the command prints through.
+func addOutputFlag(c *cobra.Command, d *cmdutil.Deps) {
+	var o cmdutil.Options
+	o.AddOutputFlag(c)
+	c.PreRunE = func(*cobra.Command, []string) error {
+		if o.JSON() {
+			d.Stdout = d.Stderr
+		}
+		return o.Check()
+	}
 }
 
 func logout(ctx context.Context, d cmdutil.Deps, target login.Target) error {
@@ -109,7 +125,7 @@ func logout(ctx context.Context, d cmdutil.Deps, target login.Target) error {
 		})
 	}
 	if found == nil || found.Token == "" && found.Secret == "" {
-		return errors.New("you are not logged in to this cluster: `mezzo context` lists your contexts")
+		return failure.Unauthenticated.Errorf("you are not logged in to this cluster: `mezzo context` lists your contexts")
 	}
 	endErr := endLogin(ctx, d, found)
 	err = d.Logins.Store.Update(func(all *login.Contexts) error { // even after an error: the user may be leaving a shared machine
@@ -212,7 +228,6 @@ func (l *loginFlow) run(ctx context.Context, flags cmdutil.ClusterFlags) error {
 		if old := all.Find(stored.Name); old != nil && old.Principal == stored.Principal {
 			stored.Team = old.Team
 		}
-		stored.Team = cmp.Or(flags.Team, stored.Team)
 		all.Put(stored)
 		return nil
 	})
@@ -227,7 +242,28 @@ func (l *loginFlow) run(ctx context.Context, flags cmdutil.ClusterFlags) error {
 	if current {
 		fmt.Fprintf(l.d.Stdout, "the current context is %s, with the masters %s\n", stored.Name, strings.Join(stored.Masters, ","))
 	}
-	return nil
+	if flags.Team == "" {
+		return nil
+	}
+	return l.useTeam(ctx, stored.Name, flags.Team)
+}
+
+// useTeam makes a team that of a context. It fails if the masters don't know the team, or the user is not in it.
+func (l *loginFlow) useTeam(ctx context.Context, name, team string) error {
+	op, err := cmdutil.NewOperator(cmdutil.ClusterFlags{Context: name, Team: team}, l.d)
+	if err == nil {
+		_, err = op.Team(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("you are logged in, but --team has no effect: %w", err)
+	}
+	return l.d.Logins.Store.Update(func(all *login.Contexts) error {
+		stored, err := all.Get(name)
+		if err == nil {
+			stored.Team = team
+		}
+		return err
+	})
 }
 
 // selectCluster sets the fields contexts, target, masters and previous.

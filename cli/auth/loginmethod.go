@@ -14,6 +14,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/client"
 	"mezzo/client/login"
@@ -67,7 +68,7 @@ func (l *loginFlow) inputHasEnded() bool {
 func (l *loginFlow) withCertificate(ctx context.Context, stored *login.Login) error {
 	pair, err := tls.LoadX509KeyPair(l.cert, l.key)
 	if err != nil {
-		return fmt.Errorf("--cert and --key: %w", err)
+		return failure.Invalid.Errorf("--cert and --key: %w", err)
 	}
 	_, err = l.getToken(ctx, stored, "/login", url.Values{}, pair)
 	return err
@@ -96,7 +97,7 @@ func (l *loginFlow) getIDToken(ctx context.Context, stored *login.Login) (string
 		fmt.Fprintf(l.d.Stderr, "Open this page in a browser, and sign in with the code %s:\n  %s\n", code, page)
 	})
 	if err != nil {
-		return "", fmt.Errorf("sign in at %s: %w", provider.Issuer, err)
+		return "", failure.Unauthenticated.Errorf("sign in at %s: %w", provider.Issuer, err)
 	}
 	return id, nil
 }
@@ -158,11 +159,11 @@ func (l *loginFlow) request(
 		return response{addr, text, refusal}, nil
 	})
 	if err != nil {
-		return 0, fmt.Errorf("log in: %w", err)
+		return 0, failure.NoMaster.Default(fmt.Errorf("log in: %w", err))
 	}
 	l.tryFirst(resp.addr)
 	if e := resp.refusal; e != nil {
-		return e.Status, fmt.Errorf("log in: %s: %w", e.Message, errs.Invalid)
+		return e.Status, failure.Of(e).Errorf("log in: %s: %w", e.Message, errs.Invalid)
 	}
 	if err := json.Unmarshal(resp.text, into); err != nil {
 		return http.StatusOK, fmt.Errorf("log in: read the master's answer: %w", err)

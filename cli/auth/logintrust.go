@@ -11,6 +11,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/client/login"
 	"mezzo/internal/liveness"
@@ -40,10 +41,10 @@ func (l *loginFlow) trustCluster(ctx context.Context) (login.Login, error) {
 	case l.authorityFile != "":
 		text, err := os.ReadFile(l.authorityFile)
 		if err != nil {
-			return stored, fmt.Errorf("--ca-cert: %w", err)
+			return stored, failure.Invalid.Errorf("--ca-cert: %w", err)
 		}
 		if stored.Authority = string(text); len(discovery.ParseRoots(stored.Authority)) == 0 {
-			return stored, fmt.Errorf("--ca-cert: %s has no certificate in PEM: %w", l.authorityFile, errs.Invalid)
+			return stored, failure.Invalid.Errorf("--ca-cert: %s has no certificate in PEM: %w", l.authorityFile, errs.Invalid)
 		}
 	case seen.known != nil:
 		// The secret goes only to masters of the authority that was seen, whatever else the cluster has claimed.
@@ -108,7 +109,7 @@ func (l *loginFlow) findMaster(ctx context.Context) (probeResult, error) {
 			s.chain, err = login.Chain(ctx, addr)
 		}
 		if err != nil {
-			return s, fmt.Errorf("connect to master %s: %w", addr, err)
+			return s, failure.NoMaster.Errorf("connect to master %s: %w", addr, err)
 		}
 		if expectsKnown && (s.known == nil || s.known.Name != l.previous.Name) {
 			// Another server may have the address of a former master, so let the other masters answer first.
@@ -167,10 +168,11 @@ func (l *loginFlow) confirmAuthority(root *x509.Certificate) error {
 	}
 	fmt.Fprintf(l.d.Stderr, "The certificate authority of %s has the fingerprint\n  %s\n", l.masters[0], discovery.Fingerprint(root))
 	if l.d.Keyboard == nil {
-		return fmt.Errorf("can't confirm the fingerprint without a terminal: pass the CA certificate with --ca-cert: %w", errs.Invalid)
+		return failure.Unconfirmed.Errorf("can't confirm the fingerprint without a terminal: pass the CA certificate with --ca-cert: %w",
+			errs.Invalid)
 	}
 	if answer, err := cmdutil.Prompt(l.d, l.stdin, "Is that right? (yes/no) ", false); err != nil || !strings.EqualFold(answer, "yes") {
-		return fmt.Errorf("not logged in: %w", errors.Join(err, errs.Invalid))
+		return failure.Unconfirmed.Errorf("not logged in: %w", errors.Join(err, errs.Invalid))
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 	"mezzo/client/login"
@@ -128,7 +129,7 @@ func teamUseCommand(d cmdutil.Deps) *cobra.Command {
 		}
 		name := op.Logins.Context()
 		if name == "" && !op.Logins.IsLocal() {
-			return fmt.Errorf("this cluster has no context to remember the team; run `mezzo login`, or set MEZZO_TEAM=%s", team)
+			return failure.Conflict.Errorf("this cluster has no context to remember the team; run `mezzo login`, or set MEZZO_TEAM=%s", team)
 		}
 		err = d.Logins.Store.Update(func(all *login.Contexts) error {
 			if name == "" {

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/wire/grant"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -83,14 +83,14 @@ func secretReader(d cmdutil.Deps) func(prompt string) (string, error) {
 func readNewSecret(d cmdutil.Deps, read func(prompt string) (string, error)) (string, error) {
 	secret, err := read("New secret: ")
 	if err == nil && secret == "" {
-		err = errors.New("the new secret is empty")
+		err = failure.Invalid.Errorf("the new secret is empty")
 	}
 	if err != nil || d.Keyboard == nil {
 		return secret, err
 	}
 	again, err := read("Repeat it: ")
 	if err == nil && again != secret {
-		err = errors.New("the two secrets differ")
+		err = failure.Invalid.Errorf("the two secrets differ")
 	}
 	return secret, err
 }
@@ -134,7 +134,7 @@ files or shared storage. Give one to each account that may use the agents' files
 		}
 		switch { // The admin's own team, from the context or the environment, must not choose that of others.
 		case *noTeam && o.Team != "":
-			return errors.New("--team can't be combined with --no-team")
+			return failure.Invalid.Errorf("--team can't be combined with --no-team")
 		case *noTeam:
 			change.Teams = []string{}
 		case o.Team != "":
@@ -197,14 +197,14 @@ existing services and queued jobs. Running tasks keep their user until they are 
 		case err != nil:
 			return err
 		case *noUnixUser && change.UnixUser != nil:
-			return errors.New("--unix-user can't be combined with --no-unix-user")
+			return failure.Invalid.Errorf("--unix-user can't be combined with --no-unix-user")
 		case *noUnixUser:
 			change.UnixUser = new("")
 			has = append(has, "no Unix user")
 		case change.UnixUser != nil:
 			has = append(has, "the Unix user "+*unixUser)
 		case change.Access == "":
-			return errors.New("nothing to change: add --access, --unix-user or --no-unix-user")
+			return failure.Invalid.Errorf("nothing to change: add --access, --unix-user or --no-unix-user")
 		}
 		answer, err := op.Client.ChangeUser(ctx, change)
 		if err != nil {
@@ -260,7 +260,7 @@ Unless you are an admin, the command first asks for your current secret, or read
 		if len(args) > 0 {
 			change.Name = args[0]
 		} else if me.Principal == "" || me.LocalUser != "" {
-			return fmt.Errorf("you have not logged in, so the command needs a %s", missingLogin)
+			return failure.Invalid.Errorf("you have not logged in, so the command needs a %s", missingLogin)
 		}
 		if change.Name == me.Principal && !me.Manages {
 			change.OldSecret, err = read("Current secret: ")

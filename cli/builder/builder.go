@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/client/push"
 )
 
@@ -75,8 +76,8 @@ func Find(env func(string) string) (Builder, error) {
 			return Builder{Path: path, kind: filepath.Base(name)}, nil
 		}
 	}
-	return Builder{}, fmt.Errorf("can't find %s to build the image: install a builder, or upload an archive with `mezzo image push`: %w",
-		strings.Join(candidates, " or "), errs.NotFound)
+	return Builder{}, failure.Unsupported.Errorf("can't find %s to build the image: install a builder, "+
+		"or upload an archive with `mezzo image push`: %w", strings.Join(candidates, " or "), errs.NotFound)
 }
 
 // Run builds an image, and writes the builder's output to log. It needs no cluster. The caller must close the image.
@@ -98,7 +99,7 @@ func (b Builder) Run(ctx context.Context, build Build, log io.Writer) (*push.Ima
 	}
 	id, err := os.ReadFile(idFile)
 	if err != nil {
-		return nil, fmt.Errorf("%s did not report the ID of the image: %w", b.kind, err)
+		return nil, failure.Failed.Errorf("%s did not report the ID of the image: %w", b.kind, err)
 	}
 	if err := b.run(ctx, log, b.saveArgs(strings.TrimSpace(string(id)), archive)); err != nil {
 		return nil, err
@@ -120,7 +121,8 @@ func (b Builder) run(ctx context.Context, log io.Writer, args []string) error {
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = stopTimeout
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return fmt.Errorf("`%s %s` failed (%w): see its output above, or choose another builder with %s", b.kind, args[0], err, Variable)
+		return failure.Failed.Errorf("`%s %s` failed (%w): see its output above, or choose another builder with %s",
+			b.kind, args[0], err, Variable)
 	}
 	return nil
 }

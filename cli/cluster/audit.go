@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -15,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/audit"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -59,7 +59,7 @@ func AuditCommand(d cmdutil.Deps) *cobra.Command {
 	limit := f.Int("limit", 100, "show the newest `N` entries; 0 shows all")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		if *limit < 0 {
-			return errors.New("--limit can't be negative; 0 shows all entries")
+			return failure.Invalid.Errorf("--limit can't be negative; 0 shows all entries")
 		}
 		query := url.Values{"object": args}
 		if cmd.Flags().Changed("team") && o.Team != services.AllTeams { // the team of the context must not hide the others
@@ -74,7 +74,7 @@ func AuditCommand(d cmdutil.Deps) *cobra.Command {
 			}
 			at, err := resolve.ParseSince(*text, time.Now())
 			if err != nil {
-				return fmt.Errorf("%q is neither a duration such as 2h or 7d, nor a time such as 2026-11-01 or \"2026-11-01 14:30\"", *text)
+				return failure.Invalid.Errorf("%q is neither a duration such as 2h or 7d, nor a time such as 2026-11-01 or \"2026-11-01 14:30\"", *text)
 			}
 			query.Set(name, at.UTC().Format(time.RFC3339Nano))
 		}

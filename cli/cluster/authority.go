@@ -16,6 +16,7 @@ import (
 
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -131,7 +132,7 @@ func authorityRotateCommand(d cmdutil.Deps) *cobra.Command {
 	_ = cmd.RegisterFlagCompletionFunc("notice", cobra.NoFileCompletions)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
 		if notice < 0 {
-			return fmt.Errorf("--notice %v: can't be negative", notice)
+			return failure.Invalid.Errorf("--notice %v: can't be negative", notice)
 		}
 		_, err := op.Call(ctx, &master.Call{
 			Type:            master.Call_ROTATE_AUTHORITY.Enum(),

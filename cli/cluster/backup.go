@@ -15,6 +15,7 @@ import (
 
 	"mezzo/api/mezzo/backup"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/repository"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -112,7 +113,8 @@ func exportedKey(ctx context.Context, op *cmdutil.Operator) (string, error) {
 			return keys.Keys[0], nil
 		}
 	}
-	return "", errors.New("nobody has exported the recovery key, which would encrypt it: run `mezzo admin repository key`, and keep " +
+	return "", failure.Conflict.Errorf("nobody has exported the recovery key, which would encrypt it: run `mezzo admin repository key`, " +
+		"and keep " +
 		"the key outside the cluster; or add --passphrase-file, --recipient or --unencrypted")
 }
 
@@ -135,8 +137,8 @@ func printManifest(out io.Writer, o *cmdutil.Options, m backup.Manifest) (err er
 		err = w.Flush()
 	}
 	if n := len(m.MissingUploads); err == nil && n > 0 {
-		return fmt.Errorf("the backup is usable, but lacks %d uploaded blobs that no master could supply, such as %s: see `mezzo image ls`",
-			n, m.MissingUploads[0])
+		return failure.Failed.Errorf("the backup is usable, but lacks %d uploaded blobs that no master could supply, such as %s: "+
+			"see `mezzo image ls`", n, m.MissingUploads[0])
 	}
 	return err
 }
@@ -197,7 +199,7 @@ mezzo admin backup resume. The lost masters can't return, and both join tokens a
 				return err
 			}
 			if args[0] == "-" {
-				return errors.New("a restore reads the backup twice: name a file")
+				return failure.Invalid.Errorf("a restore reads the backup twice: name a file")
 			}
 			file, err := chooseBackup(d, args[0])
 			if err != nil {
@@ -324,7 +326,7 @@ You can then run the command again, or unlock them one by one with mezzo user un
 				return printBackupStatus(op, o, status)
 			case time.Since(start) >= *wait:
 				return errors.Join(printBackupStatus(op, o, status),
-					errors.New("the cluster is still paused: bring the agents back, or add --force to go on without them"))
+					failure.Unavailable.Errorf("the cluster is still paused: bring the agents back, or add --force to go on without them"))
 			}
 			notice.Remind("waiting: %s", output.OneLine(strings.Join(status.Review.Obstacles[:min(len(status.Review.Obstacles), 3)], "; ")))
 			if err := pause.For(ctx, time.Second); err != nil {

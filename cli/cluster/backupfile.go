@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/repository"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/lockedfile"
@@ -35,13 +36,13 @@ func chooseBackup(d cmdutil.Deps, path string) (string, error) {
 		}
 		file := filepath.Join(path, f.Name())
 		if taken.After(d.Now().Add(time.Minute)) {
-			return "", fmt.Errorf("%s is dated in the future, so it is not clear which backup is the newest: "+
+			return "", failure.Conflict.Errorf("%s is dated in the future, so it is not clear which backup is the newest: "+
 				"correct this machine's clock, or name a file", file)
 		}
 		fmt.Fprintf(d.Stderr, "mezzo: using %s\n", file)
 		return file, nil
 	}
-	return "", fmt.Errorf("%s has no scheduled backup: look on the other machines, or name a file", path)
+	return "", failure.NotFound.Errorf("%s has no scheduled backup: look on the other machines, or name a file", path)
 }
 
 // openBackup returns the decrypted content of a backup.

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
@@ -104,18 +105,18 @@ func DoctorCommand(d cmdutil.Deps, load func(role doctor.Role, flags []string) L
 func (r *doctorRun) validate(scope string, daemonFlags []string) error {
 	for _, id := range r.ignore {
 		if !doctor.Known(id) {
-			return fmt.Errorf("--ignore: no finding or check %q; docs/operation/doctor.md lists them", id)
+			return failure.Invalid.Errorf("--ignore: no finding or check %q; docs/operation/doctor.md lists them", id)
 		}
 	}
 	switch {
 	case !slices.Contains([]string{"", "machine", "master", "agent", "cluster"}, scope):
-		return fmt.Errorf("unexpected argument %q: want machine, master, agent or cluster. A bundle's file is --bundle=FILE", scope)
+		return failure.Invalid.Errorf("unexpected argument %q: want machine, master, agent or cluster. A bundle's file is --bundle=FILE", scope)
 	case len(daemonFlags) > 0 && scope != "master" && scope != "agent":
-		return errors.New("flags after -- need a daemon: `mezzo doctor master -- …` or `mezzo doctor agent -- …`")
+		return failure.Invalid.Errorf("flags after -- need a daemon: `mezzo doctor master -- …` or `mezzo doctor agent -- …`")
 	case scope != "" && scope != "cluster" && (r.ClusterFlags != cmdutil.ClusterFlags{} || len(r.agents) > 0):
-		return errors.New("--master, --context and --agent are for a cluster; put the flags of a daemon after --")
+		return failure.Invalid.Errorf("--master, --context and --agent are for a cluster; put the flags of a daemon after --")
 	case r.seconds < 0 || r.seconds > 120:
-		return errors.New("--seconds must be from 0 to 120")
+		return failure.Invalid.Errorf("--seconds must be from 0 to 120")
 	}
 	return r.Check()
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
 	"mezzo/client"
@@ -46,9 +46,9 @@ A profile contains names of functions and numbers, but no secrets.`,
 		path, extension, wait := "/debug/pprof/"+kind, ".pprof", time.Duration(0)
 		switch {
 		case !slices.Contains(profileKinds, kind):
-			return fmt.Errorf("no profile %q: want cpu, heap, allocs or goroutine", kind)
+			return failure.Invalid.Errorf("no profile %q: want cpu, heap, allocs or goroutine", kind)
 		case kind == "cpu" && *text:
-			return errors.New("a CPU profile has no text form: save it, and run `go tool pprof -top FILE`")
+			return failure.Invalid.Errorf("a CPU profile has no text form: save it, and run `go tool pprof -top FILE`")
 		case kind == "cpu":
 			path, wait = "/debug/pprof/profile?seconds="+strconv.Itoa(*seconds), time.Duration(*seconds)*time.Second
 		case *text:

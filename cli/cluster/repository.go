@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/repository"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/readable"
@@ -151,7 +152,7 @@ To replace the credentials, run this command again. Snapshots in earlier places 
 	return repositoryChange(d, cmd, func(args []string) (c repository.Change, err error) {
 		s.URL, s.AccessKey = args[0], cmp.Or(s.AccessKey, d.Env("AWS_ACCESS_KEY_ID"))
 		if s.AccessKey == "" {
-			return c, errors.New("add --access-key, or set AWS_ACCESS_KEY_ID")
+			return c, failure.Invalid.Errorf("add --access-key, or set AWS_ACCESS_KEY_ID")
 		}
 		if !strings.Contains(s.Endpoint, "://") {
 			s.Endpoint = "https://" + s.Endpoint
@@ -159,7 +160,7 @@ To replace the credentials, run this command again. Snapshots in earlier places 
 		if *caFile != "" {
 			text, err := os.ReadFile(*caFile)
 			if err != nil {
-				return c, fmt.Errorf("--ca: %w", err)
+				return c, failure.Invalid.Errorf("--ca: %w", err)
 			}
 			s.CA = string(text)
 		}
@@ -183,7 +184,7 @@ func readKey(d cmdutil.Deps, file, what string) (text string, err error) {
 	}
 	text = strings.TrimSpace(text + string(content))
 	if err == nil && text == "" {
-		err = fmt.Errorf("the %s is empty: write it to the standard input", strings.ToLower(what))
+		err = failure.Invalid.Errorf("the %s is empty: write it to the standard input", strings.ToLower(what))
 	}
 	return text, err
 }
@@ -317,9 +318,9 @@ mezzo admin repository show lists the backups. With --off they are kept, but no 
 	return repositoryChange(d, cmd, func([]string) (c repository.Change, err error) {
 		switch {
 		case !*off && *every < time.Second:
-			return c, errors.New("add --every with a time such as 6h, or --off; `mezzo admin repository show` lists the backups")
+			return c, failure.Invalid.Errorf("add --every with a time such as 6h, or --off; `mezzo admin repository show` lists the backups")
 		case cmd.Flags().Changed("keep") && *keep < 1:
-			return c, errors.New("--keep must be at least 1")
+			return c, failure.Invalid.Errorf("--keep must be at least 1")
 		}
 		return repository.Change{Backups: &repository.Schedule{EverySeconds: int64(every.Seconds()), Keep: *keep}}, nil
 	})

@@ -19,6 +19,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/internal/bundle"
 	"mezzo/internal/lateinit"
@@ -179,7 +180,7 @@ func (o *Options) readFiles(fromEnv string) (files []types.ConfigFile, err error
 		names = defaultFiles(o.Dir)
 	}
 	if len(names) == 0 {
-		return nil, fmt.Errorf("no compose.yaml or docker-compose.yml in %s; name a file with -f: %w", o.Dir, errs.NotFound)
+		return nil, failure.Invalid.Errorf("no compose.yaml or docker-compose.yml in %s; name a file with -f: %w", o.Dir, errs.NotFound)
 	}
 	for _, name := range names {
 		f := types.ConfigFile{Filename: absolute(o.Dir, name)}

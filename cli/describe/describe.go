@@ -49,7 +49,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		Example: describeExample,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 2 && !slices.Contains(describeKinds, args[0]) && args[0] != "service" && args[0] != "volume" {
-				return fmt.Errorf("%q: want one of %s, service, volume; usage: %s", args[0], strings.Join(describeKinds, ", "), c.UseLine())
+				return failure.Invalid.Errorf("%q: want one of %s, service, volume; usage: %s", args[0], strings.Join(describeKinds, ", "), c.UseLine())
 			}
 			return cmdutil.ArgCount("NAME: `mezzo services`, `mezzo ps` and `mezzo agents` list them", 1, 2)(c, args)
 		},

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/views"
@@ -43,7 +44,7 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 	case sel.Slot >= 0:
 		list := sel.Replicas(false /* previous */)
 		if len(list) == 0 {
-			return fmt.Errorf("replica %d of %s has not started; `mezzo describe %s` shows all", sel.Slot, sel, sel)
+			return failure.Conflict.Errorf("replica %d of %s has not started; `mezzo describe %s` shows all", sel.Slot, sel, sel)
 		}
 		return x.task(ctx, list[0].FullID, nil)
 	}

@@ -31,13 +31,14 @@ func (x *describer) volume(ctx context.Context, o *cmdutil.Options, name string)
 	renamed := slices.IndexFunc(list.Items, func(v views.Volume) bool { return v.StoredName != "" && slices.Contains(v.Aliases, name) })
 	switch {
 	case len(found) == 0 && renamed >= 0:
-		return fmt.Errorf("%s; use that name", services.Renamed(name, list.Items[renamed].Name))
+		return failure.Conflict.Errorf("%s; use that name", services.Renamed(name, list.Items[renamed].Name))
 	case len(found) == 0:
 		return failure.NotFound.Errorf("volume %q: no such volume. %s", name, cmp.Or(list.Incomplete, "`mezzo volumes` lists them"))
 	case team == "" && x.op.ChosenTeam() == "" && found[0].Team != "":
 		return resolve.NoTeamError(name)
 	case len(found) > 1:
-		return fmt.Errorf("%d volumes are named %q; `mezzo volumes --filter %s -o json` shows all", len(found), name, output.ShellWord(name))
+		return failure.Invalid.Errorf("%d volumes are named %q; `mezzo volumes --filter %s -o json` shows all",
+			len(found), name, output.ShellWord(name))
 	case x.json:
 		return x.op.PrintAny(found[0])
 	}

@@ -18,6 +18,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"mezzo/api/mezzo/failure"
 )
 
 // Engine is the path of docker or podman.
@@ -112,7 +114,7 @@ func rebase(out *tar.Writer, in *tar.Reader, skipped []string) error {
 		case err != nil:
 			return fmt.Errorf("read its archive: %w", err)
 		case root == "" && h.Typeflag != tar.TypeDir:
-			return fmt.Errorf("%.200q is not a directory", h.Name)
+			return failure.Invalid.Errorf("%.200q is not a directory", h.Name)
 		case root == "":
 			root = path.Clean("/" + h.Name)
 		}
@@ -154,9 +156,9 @@ func (e Engine) run(ctx context.Context, read func(io.Reader) error, args ...str
 	waitErr := cmd.Wait()
 	switch text := strings.TrimSpace(stderr.String()); {
 	case waitErr != nil && text != "":
-		return fmt.Errorf("%s %s: %.1000s", path.Base(string(e)), args[0], text)
+		return failure.Failed.Errorf("%s %s: %.1000s", path.Base(string(e)), args[0], text)
 	case err == nil && waitErr != nil:
-		return fmt.Errorf("%s %s: %w", path.Base(string(e)), args[0], waitErr)
+		return failure.Failed.Errorf("%s %s: %w", path.Base(string(e)), args[0], waitErr)
 	}
 	return err
 }

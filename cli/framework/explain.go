@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mesos/resources/shortage"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -96,10 +97,10 @@ func checkSubscribed(roles []string, ref, role string) error {
 		return nil
 	}
 	if guess := spell.Closest(role, roles); guess != "" {
-		return fmt.Errorf("framework %q: is not subscribed in role %q; did you mean %s? its roles are %s",
+		return failure.NotFound.Errorf("framework %q: is not subscribed in role %q; did you mean %s? its roles are %s",
 			ref, role, guess, strings.Join(roles, ", "))
 	}
-	return fmt.Errorf("framework %q: is not subscribed in role %q; its roles are %s", ref, role, strings.Join(roles, ", "))
+	return failure.NotFound.Errorf("framework %q: is not subscribed in role %q; its roles are %s", ref, role, strings.Join(roles, ", "))
 }
 
 // explanation formats the master's explanation for the user.

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/readable"
@@ -56,7 +57,7 @@ func uploadCommand(
 func parseUploadName(text string) (uploads.Image, error) {
 	name, err := uploads.ParseImage(text)
 	if err == nil && name.Digest != "" {
-		err = fmt.Errorf("name %q: want NAME[:TAG]; the content decides the digest", text)
+		err = failure.Invalid.Errorf("name %q: want NAME[:TAG]; the content decides the digest", text)
 	}
 	return name, err
 }
@@ -86,7 +87,7 @@ has the image on disk.`,
 		}
 		defer img.Close()
 		if name = cmp.Or(name, img.Ref); name.Name == "" {
-			return fmt.Errorf("the image in %s has no name: give it one, as in `mezzo image push %s NAME:TAG`", args[0], args[0])
+			return failure.Invalid.Errorf("the image in %s has no name: give it one, as in `mezzo image push %s NAME:TAG`", args[0], args[0])
 		}
 		return pushImage(ctx, op, c, o, img, name)
 	})
@@ -99,7 +100,8 @@ func readImage(ctx context.Context, d cmdutil.Deps, path string) (*push.Image, e
 	}
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, errors.New("there is no such file; to upload an image of your docker, run `docker save IMAGE | mezzo image push -`")
+		return nil, failure.Invalid.Errorf("there is no such file; to upload an image of your docker, " +
+			"run `docker save IMAGE | mezzo image push -`")
 	}
 	if err != nil {
 		return nil, err

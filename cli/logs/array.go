@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
@@ -76,7 +77,7 @@ func (l *logPrinter) printArray(ctx context.Context, whole *services.OneOff, fol
 		return a.printInOrder(ctx, parts)
 	})
 	if more := a.unread - len(a.problems); more > 0 {
-		a.problems = append(a.problems, fmt.Errorf("the output of %d more tasks is missing too", more))
+		a.problems = append(a.problems, failure.Unavailable.Errorf("the output of %d more tasks is missing too", more))
 	}
 	return errors.Join(append(a.problems, err)...)
 }
@@ -91,7 +92,7 @@ func (a *arrayLogs) whyEmpty() error {
 	case !a.since.IsZero():
 		what = "has run since then"
 	}
-	return fmt.Errorf("no task of %s %s; `mezzo queue %[1]s` shows their states", a.whole.ID, what)
+	return failure.NotFound.Errorf("no task of %s %s; `mezzo queue %[1]s` shows their states", a.whole.ID, what)
 }
 
 // indexOf returns the index of the element with an ID. ok is false for any other ID.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/output"
@@ -28,6 +29,9 @@ func (e leftOutError) Error() string {
 	return fmt.Sprintf("its machine %s does not answer, so its output can't be read; `mezzo services events %s/%s` shows what has happened",
 		output.OneLine(e.Host), e.Scope.Project, e.Scope.Service)
 }
+
+// FailureReason implements failure.Explained.
+func (leftOutError) FailureReason() failure.Reason { return failure.Unavailable }
 
 // printReplica prints the output of a replica's task, or else what the masters have stored of it.
 func (l *logPrinter) printReplica(ctx context.Context, r resolve.Replica, follow bool) error {
@@ -106,5 +110,6 @@ func summarize(results []error) error {
 	if len(others) == 0 || len(names) == 0 {
 		return errors.Join(results...)
 	}
-	return errors.Join(append(others, fmt.Errorf("left out, because the machine does not answer: %s", output.Abridged(names, 10)))...)
+	return errors.Join(append(others, failure.Unavailable.Errorf("left out, because the machine does not answer: %s",
+		output.Abridged(names, 10)))...)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
@@ -96,10 +97,10 @@ func Command(d cmdutil.Deps) *cobra.Command {
 	cmdutil.AcceptFlags(cmd, "no-color")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
 		if cmd.Flags().Changed("tail") && l.tail < 0 {
-			return fmt.Errorf("--tail %d: want a number of lines", l.tail)
+			return failure.Invalid.Errorf("--tail %d: want a number of lines", l.tail)
 		}
 		if previous && (follow || from != "") {
-			return errors.New("--previous can't be combined with --follow or --since")
+			return failure.Invalid.Errorf("--previous can't be combined with --follow or --since")
 		}
 		var begin time.Time
 		if from != "" {
@@ -113,7 +114,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		}
 		if requests || onlyErrors {
 			if previous || l.failed {
-				return errors.New("--requests and --errors can't be combined with --previous or --failed")
+				return failure.Invalid.Errorf("--requests and --errors can't be combined with --previous or --failed")
 			}
 			return l.printSites(ctx, args, onlyErrors, follow, o.JSON())
 		}
@@ -131,11 +132,11 @@ func (l *logPrinter) printNamed(ctx context.Context, args []string, follow, prev
 	case isArray && len(args) == 1:
 		return l.printArray(ctx, array.Job, follow, previous, asJSON)
 	case isArray:
-		return fmt.Errorf("%s is an array or a gang; name it alone", ref)
+		return failure.Invalid.Errorf("%s is an array or a gang; name it alone", ref)
 	case err != nil:
 		return err
 	case l.failed:
-		return errors.New("--failed needs an array or a gang; `mezzo queue` lists them")
+		return failure.Invalid.Errorf("--failed needs an array or a gang; `mezzo queue` lists them")
 	}
 	if service != nil || len(args) > 1 {
 		all, err := l.selectServices(ctx, service, args)
@@ -259,7 +260,7 @@ func (l *logPrinter) previousTask(ctx context.Context, t *views.Task) ([]views.T
 			break
 		}
 	}
-	return nil, fmt.Errorf("task %s: no task with the name %s ended before it", t.ID, t.Name)
+	return nil, failure.NotFound.Errorf("task %s: no task with the name %s ended before it", t.ID, t.Name)
 }
 
 // tasksSince returns the tasks with t's name and principal that have run since the given time, the oldest first.
@@ -276,7 +277,7 @@ func (l *logPrinter) tasksSince(ctx context.Context, t *views.Task, begin time.T
 	all = append(all, slices.DeleteFunc(active.Items, func(o views.Task) bool { return o.Principal != t.Principal })...)
 	all = withoutOtherJobs(all, t)
 	if len(all) == 0 {
-		return nil, fmt.Errorf("no task with the name %s has run since %s", t.Name, begin.Format(time.RFC3339))
+		return nil, failure.NotFound.Errorf("no task with the name %s has run since %s", t.Name, begin.Format(time.RFC3339))
 	}
 	return all, nil
 }
@@ -293,7 +294,7 @@ func (l *logPrinter) printRow(ctx context.Context, t *views.Task, run int, follo
 // print prints a task's log, or else the last output in its history record.
 func (l *logPrinter) print(ctx context.Context, t *resolve.KnownTask, follow bool) error {
 	if t.State == views.TaskError {
-		return fmt.Errorf("task %s has no output, because the cluster refused it: %s", t.ID, output.OneLine(t.Message))
+		return failure.Failed.Errorf("task %s has no output, because the cluster refused it: %s", t.ID, output.OneLine(t.Message))
 	}
 	// err records why the sandbox could not be read. It is returned if there is no record either.
 	err := t.AwayError()
@@ -357,6 +358,9 @@ func (e incompleteError) Error() string {
 	return fmt.Sprintf("the output of task %s is incomplete: %s", output.OneLine(e.task), output.OneLine(e.why))
 }
 
+// FailureReason implements failure.Explained.
+func (incompleteError) FailureReason() failure.Reason { return failure.Failed }
+
 // neverStarted returns the error that explains an empty log, or nil if the task has started.
 func neverStarted(t *resolve.KnownTask) error {
 	if !resolve.NeverStarted(&t.Task) {
@@ -371,6 +375,9 @@ type neverStartedError struct{ task, why string }
 func (e neverStartedError) Error() string {
 	return fmt.Sprintf("task %s has no output, because it never started: %s", e.task, output.OneLine(e.why))
 }
+
+// FailureReason implements failure.Explained.
+func (neverStartedError) FailureReason() failure.Reason { return failure.Failed }
 
 // logOf returns the log of a task on a registered agent.
 func (l *logPrinter) logOf(t *resolve.KnownTask) *sandbox.Log {

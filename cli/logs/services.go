@@ -122,11 +122,11 @@ func (l *logPrinter) printServices(
 	}
 	switch {
 	case len(list) > maxLogReplicas && follow:
-		return fmt.Errorf("%s: --follow can follow at most %d tasks; name one, such as %s", name, maxLogReplicas, list[0].Label)
+		return failure.Exhausted.Errorf("%s: --follow can follow at most %d tasks; name one, such as %s", name, maxLogReplicas, list[0].Label)
 	case len(list) == 0 && previous:
-		return fmt.Errorf("no task of %s has ended", name)
+		return failure.NotFound.Errorf("no task of %s has ended", name)
 	case len(list) == 0 && !follow:
-		return fmt.Errorf("%s has no running task; `mezzo services %s` says why", name, all[0].Project.Name)
+		return failure.Conflict.Errorf("%s has no running task; `mezzo services %s` says why", name, all[0].Project.Name)
 	}
 	l.behind = &atomic.Int32{}
 	return l.merged.flushWhile(ctx, follow, func() bool { return l.behind.Load() > 0 }, func(ctx context.Context) error {
@@ -195,7 +195,7 @@ func (l *logPrinter) followServices(ctx context.Context, all []resolve.Selection
 	if err := group.Wait(); err != nil || out.missed == 0 {
 		return err
 	}
-	return fmt.Errorf("some output of %s is missing", output.Counted(out.missed, "task"))
+	return failure.Unavailable.Errorf("some output of %s is missing", output.Counted(out.missed, "task"))
 }
 
 // followService prints the output of the selected tasks and of those that replace them, until the service is removed.

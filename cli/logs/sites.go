@@ -75,7 +75,7 @@ func (l *logPrinter) printSites(ctx context.Context, refs []string, onlyErrors, 
 			return err
 		}
 		if !follow && (len(readers) == 0 || slices.ContainsFunc(readers, func(r *siteReader) bool { return r.err != nil })) {
-			return errors.New("the log is incomplete, because not every agent has answered; `mezzo sites` says why")
+			return failure.Unavailable.Errorf("the log is incomplete, because not every agent has answered; `mezzo sites` says why")
 		} else if !follow {
 			return nil
 		}
@@ -120,7 +120,7 @@ func (l *logPrinter) readSites(ctx context.Context, readers []*siteReader, q sit
 	group.SetLimit(maxSiteReads)
 	for i, r := range readers {
 		if !r.proxy.Serving && r.proxy.Problem != "" {
-			failures[i] = errors.New(r.proxy.Problem)
+			failures[i] = failure.Unavailable.Errorf("%s", r.proxy.Problem)
 			continue
 		}
 		group.Go(func() error {

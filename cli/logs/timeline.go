@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 )
@@ -57,7 +58,7 @@ func (t *timeline) hold(latest *string, format func(out, line []byte) []byte, pr
 			t.mu.Lock()
 			defer t.mu.Unlock()
 			if t.bytes += len(text) + 100*len(runs); t.bytes > maxTimelineBytes {
-				return outputError{errors.New("there is too much output to merge by time; add --tail or --since")}
+				return outputError{failure.Exhausted.Errorf("there is too much output to merge by time; add --tail or --since")}
 			}
 			text = slices.Clone(text)
 			for i, r := range runs {

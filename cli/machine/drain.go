@@ -14,6 +14,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
@@ -70,13 +71,13 @@ AGENT is an ID, the beginning of an ID, or a host name.`,
 	_ = cmd.RegisterFlagCompletionFunc("job-deadline", cobra.NoFileCompletions)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		if *grace < 0 {
-			return fmt.Errorf("--grace %v: can't be negative", *grace)
+			return failure.Invalid.Errorf("--grace %v: can't be negative", *grace)
 		}
 		if *deadline < 0 {
-			return fmt.Errorf("--deadline %v: can't be negative", *deadline)
+			return failure.Invalid.Errorf("--deadline %v: can't be negative", *deadline)
 		}
 		if *jobs < 0 || *jobs > services.MaxJobDeadline {
-			return fmt.Errorf("--job-deadline %v: must be between 0 and %v", *jobs, services.MaxJobDeadline)
+			return failure.Invalid.Errorf("--job-deadline %v: must be between 0 and %v", *jobs, services.MaxJobDeadline)
 		}
 		jobsChosen := cmd.Flags().Changed("job-deadline")
 		r := drainer{d: d, op: op, detach: *detach, deadline: *deadline, jobs: *jobs, killsAnyJob: *yes || jobsChosen}
@@ -218,11 +219,11 @@ func awaitDrained(ctx context.Context, op *cmdutil.Operator, id string, plan *se
 		}
 		switch {
 		case a == nil || a.State == views.AgentUnreachable:
-			return nil, fmt.Errorf("agent %s: became unreachable; the drain continues when it returns", id)
+			return nil, failure.Unavailable.Errorf("agent %s: became unreachable; the drain continues when it returns", id)
 		case a.State == views.AgentReconnecting:
 			notice.Remind("waiting for agent %s to reregister with the new leader", output.OneLine(a.Host))
 		case a.Drain == "":
-			return nil, fmt.Errorf("agent %s: was reactivated, which ended the drain", id)
+			return nil, failure.Conflict.Errorf("agent %s: was reactivated, which ended the drain", id)
 		case detach || a.Drain == views.AgentDrained:
 			return a, nil
 		case len(tasks.Items) > 0 && isMoving(&tasks.Items[0], a, plan):

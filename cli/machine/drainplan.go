@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -115,7 +116,7 @@ func confirmDrain(ctx context.Context, d cmdutil.Deps, plan *services.DrainPlan,
 	outages := strings.Join(risks, ", and ")
 	switch {
 	case outages != "" && d.Keyboard == nil:
-		return fmt.Errorf("%s, so nothing has changed; to drain all the same, add %s", outages, consent)
+		return failure.Unconfirmed.Errorf("%s, so nothing has changed; to drain all the same, add %s", outages, consent)
 	case outages != "":
 		return cmdutil.AskYes(ctx, d, outages+". Drain all the same?")
 	case d.Keyboard != nil && (plan.HiddenDown > 0 || slices.ContainsFunc(plan.Tasks, stops)):
@@ -296,6 +297,9 @@ func (e *overdueError) Error() string {
 		w.Awaited, e.deadline, w.Name, service))
 }
 
+// FailureReason implements failure.Explained.
+func (*overdueError) FailureReason() failure.Reason { return failure.Timeout }
+
 // lookAtWaits prints which replicas with data the drain waits for.
 //
 // Errors: *overdueError.
@@ -379,7 +383,7 @@ func (f *drainFollower) follow(ctx context.Context, drained <-chan struct{}) err
 		f.op.Progress("still down: %s", output.OneLine(text))
 	}
 	if len(state.missing) > 0 {
-		return fmt.Errorf("the tasks have ended, but not everything has moved as planned:\n  %s", oneLineEach(state.missing))
+		return failure.Failed.Errorf("the tasks have ended, but not everything has moved as planned:\n  %s", oneLineEach(state.missing))
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/machines"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
@@ -118,7 +119,7 @@ func (m *remover) prepare(ctx context.Context) (*machines.Plan, error) {
 			return nil, err
 		}
 		if p.Refusal != "" {
-			return nil, errors.New(output.OneLine(p.Refusal))
+			return nil, failure.Conflict.Errorf("%s", output.OneLine(p.Refusal))
 		}
 		if len(p.Awaited) == 0 {
 			for _, warning := range p.Warnings {
@@ -138,7 +139,7 @@ func (m *remover) prepare(ctx context.Context) (*machines.Plan, error) {
 // their loss.
 func (m *remover) confirm(ctx context.Context, p *machines.Plan, results bool) error {
 	if m.d.Keyboard == nil {
-		return fmt.Errorf("nothing has changed; to remove %s, add --yes%s", m.ref, output.OrEmpty(results, " --lose-results"))
+		return failure.Unconfirmed.Errorf("nothing has changed; to remove %s, add --yes%s", m.ref, output.OrEmpty(results, " --lose-results"))
 	}
 	question := "Remove " + m.ref + output.OrEmpty(results, ", and give up the results of jobs that it keeps") + "?"
 	if err := cmdutil.AskYes(ctx, m.d, question); err != nil {

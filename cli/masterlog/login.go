@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/client"
@@ -56,7 +57,7 @@ func (l loginLog) ask(ctx context.Context, method, addr, path string) ([]byte, e
 	case e.Status == http.StatusUnauthorized || e.Reason == reasons.TLSRequired:
 		return nil, l.deps.Logins.Required(e.Message)
 	case e.Status == http.StatusForbidden:
-		return nil, fmt.Errorf("%s; log in as an admin, or run this as root on a master's machine", e.Message)
+		return nil, failure.Forbidden.Errorf("%s; log in as an admin, or run this as root on a master's machine", e.Message)
 	}
 	return nil, err
 }

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/wire/replog"
 	"mezzo/internal/liveness"
 	"mezzo/internal/liveness/backoff"
@@ -132,7 +133,7 @@ func replicaError(addr string, err error) error {
 	case codes.Unimplemented:
 		return fmt.Errorf("%s is not a mezzo master: %w", addr, errs.Unsupported)
 	case codes.PermissionDenied:
-		return fmt.Errorf("replica %s requires a certificate: run this as root on a master's machine. "+
+		return failure.Unauthenticated.Errorf("replica %s requires a certificate: run this as root on a master's machine. "+
 			"If that master's --work_dir is not /var/lib/mezzo/master, "+
 			"set MEZZO_IDENTITY to the directory \"identity\" in it: %w", addr, errs.Invalid)
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
@@ -321,8 +322,8 @@ func (l Online) findLeader(ctx context.Context) string {
 func (l Online) ChangeMembership(ctx context.Context, addr string, add bool) error {
 	leader := l.findLeader(ctx)
 	if leader == "" {
-		return fmt.Errorf("none of %s leads: start more masters, or see `mezzo admin replog recover --help` if too many are permanently lost: %w",
-			strings.Join(l.Addrs, ", "), errs.Unavailable)
+		return failure.NoLeader.Errorf("none of %s leads: start more masters, "+
+			"or see `mezzo admin replog recover --help` if too many are permanently lost: %w", strings.Join(l.Addrs, ", "), errs.Unavailable)
 	}
 	if !add {
 		if err := l.checkQuorumWithout(ctx, leader, addr); err != nil {

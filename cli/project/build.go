@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/uploads"
@@ -148,7 +149,7 @@ func (u *upper) buildFor(ctx context.Context, b compose.Build, platforms []strin
 		u.op.Progress("%s: has the same build as %s, and gets that image", b.Service, built.service)
 	} else {
 		if wanted := users[0].Placement.Platforms; !cmdutil.FitsAgents(wanted, platforms) && !slices.Equal(wanted, running.Placement.Platforms) {
-			return fmt.Errorf("`platform: %s` fits no connected agent; remove it to build for %s", output.OneLine(stated), platforms[0])
+			return failure.Conflict.Errorf("`platform: %s` fits no connected agent; remove it to build for %s", output.OneLine(stated), platforms[0])
 		}
 		if stated == "" && len(platforms) > 1 {
 			u.op.Progress("%s: only the agents with %s will run it; the key platform chooses others", b.Service, b.Platform)
@@ -185,7 +186,7 @@ func (u *upper) runBuilder(ctx context.Context, b compose.Build) (*push.Image, e
 	program, err := builder.Find(u.d.Env)
 	switch {
 	case u.noBuild:
-		return nil, errors.New("it has no image to pull; add one, or leave out --no-build")
+		return nil, failure.Invalid.Errorf("it has no image to pull; add one, or leave out --no-build")
 	case err != nil && b.PullFirst:
 		return nil, fmt.Errorf("%w; --no-build pulls %s", err, b.Image)
 	case err != nil:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
@@ -197,7 +198,7 @@ func ScaleCommand(d cmdutil.Deps) *cobra.Command {
 			ref, number, _ := strings.Cut(arg, "=")
 			n, err := strconv.Atoi(number)
 			if err != nil || n < 0 || ref == "" {
-				return nil, fmt.Errorf("%q: want SERVICE=REPLICAS, such as web=3", arg)
+				return nil, failure.Invalid.Errorf("%q: want SERVICE=REPLICAS, such as web=3", arg)
 			}
 			s, err := c.FindService(ref)
 			if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/cmdutil"
 )
@@ -35,7 +36,7 @@ func PrintsComposeFile(d cmdutil.Deps, cmd *cobra.Command) {
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *format != "yaml" && *format != "json" {
-			return fmt.Errorf("--format %q: want yaml or json", *format)
+			return failure.Invalid.Errorf("--format %q: want yaml or json", *format)
 		}
 		if err := o.Check(); err != nil {
 			return err

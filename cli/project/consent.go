@@ -2,7 +2,6 @@ package project
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -109,7 +109,7 @@ func (c *consent) ask(ctx context.Context, d cmdutil.Deps, questions []services.
 			}
 		}
 		text := "nothing has changed: " + output.OneLine(questions[first].Text)
-		return false, errors.New(text + output.OrEmpty(len(flags) > 0, "; to go on, add "+strings.Join(flags, " or ")))
+		return false, failure.Unconfirmed.Errorf("%s", text+output.OrEmpty(len(flags) > 0, "; to go on, add "+strings.Join(flags, " or ")))
 	}
 	var words []string
 	for _, w := range offers {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/compose"
@@ -56,10 +57,11 @@ For seven days, mezzo volumes undelete can restore a deleted volume. Until then 
 	scope, wait := &services.Scope{}, addWaitFlags(cmd)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
 		if volumes && wait.detach {
-			return errors.New("--volumes can't be combined with --detach: a volume can be deleted only after its tasks have ended; leave out -d")
+			return failure.Invalid.Errorf("--volumes can't be combined with --detach: a volume can be deleted only after its tasks have ended; " +
+				"leave out -d")
 		}
 		if how.Purge && !volumes {
-			return errors.New("--purge needs --volumes; `mezzo volumes purge` frees the disk space of volumes that are deleted already")
+			return failure.Invalid.Errorf("--purge needs --volumes; `mezzo volumes purge` frees the disk space of volumes that are deleted already")
 		}
 		if load, err = d.ComposeOptions(load); err != nil {
 			return err
@@ -74,9 +76,9 @@ For seven days, mezzo volumes undelete can restore a deleted volume. Until then 
 		}
 		switch {
 		case scope.Project == "":
-			return errors.New("found no Compose file; name a project: `mezzo services` lists them")
+			return failure.Invalid.Errorf("found no Compose file; name a project: `mezzo services` lists them")
 		case volumes && scope.Service != "":
-			return errors.New("--volumes needs a whole project; `mezzo volumes rm VOLUME` deletes a single volume")
+			return failure.Invalid.Errorf("--volumes needs a whole project; `mezzo volumes rm VOLUME` deletes a single volume")
 		}
 		answers := NewAnswers(cmd.Flags())
 		catalog, err := resolve.LoadCatalog(ctx, d, op, services.Scope{})
@@ -147,7 +149,7 @@ func findToRemove(c *resolve.Catalog, scope services.Scope) (resolve.Selection, 
 	s, err := c.FindWhole(scope.Project + "/" + scope.Service)
 	if err != nil {
 		if near, nearErr := c.FindService(scope.Project); nearErr == nil {
-			return s, fmt.Errorf("%s is a service, not a project; to remove it, run `mezzo down %s`", scope.Project, near)
+			return s, failure.Invalid.Errorf("%s is a service, not a project; to remove it, run `mezzo down %s`", scope.Project, near)
 		}
 	}
 	return s, err
@@ -229,7 +231,7 @@ func (x *deletion) loadFile(ctx context.Context, load compose.Options) error {
 	if errors.Is(err, errs.NotFound) || isForeign {
 		return nil
 	}
-	return cmp.Or(err, errors.New("`mezzo up --check` lists its problems"))
+	return cmp.Or(err, failure.Invalid.Errorf("`mezzo up --check` lists its problems"))
 }
 
 // deletes reports whether a volume goes with the project. The masters' record must allow it. The local file, which may have changed

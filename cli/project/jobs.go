@@ -2,10 +2,10 @@ package project
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -58,7 +58,7 @@ func RunJobCommand(d cmdutil.Deps) *cobra.Command {
 			err = logs.PrintAll(ctx, d, op, s.ReplicasOf(s.Service.Name, run.Tasks))
 		}
 		if run.Outcome != services.Succeeded && run.Outcome != services.InProgress {
-			return fmt.Errorf("run %d of %s %s: %s", run.Number, s, output.StateText(run.Outcome), output.OneLine(run.Message))
+			return failure.Failed.Errorf("run %d of %s %s: %s", run.Number, s, output.StateText(run.Outcome), output.OneLine(run.Message))
 		}
 		return err
 	})

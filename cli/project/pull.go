@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/uploads"
@@ -240,8 +241,8 @@ func (p puller) await(ctx context.Context, id, service string) (digest string, e
 				p.op.Progress("%s", text)
 			}
 		case time.Since(active) > pullPatience:
-			return "", fmt.Errorf("no agent that fits its constraints has answered and had free capacity in %v; `mezzo agents` shows them",
-				pullPatience)
+			return "", failure.Unavailable.Errorf("no agent that fits its constraints has answered and had free capacity in %v; "+
+				"`mezzo agents` shows them", pullPatience)
 		}
 		if err := waiter.Wait(ctx); err != nil {
 			return "", err
@@ -263,7 +264,7 @@ func pullFailure(job *services.OneOff) error {
 	if job.State == "finished" {
 		why = "the agent has reported no digest"
 	}
-	return fmt.Errorf("%s (on %s)", output.OneLine(cmp.Or(why, job.State)), cmp.Or(job.Host, "no agent"))
+	return failure.Failed.Errorf("%s (on %s)", output.OneLine(cmp.Or(why, job.State)), cmp.Or(job.Host, "no agent"))
 }
 
 // The values of `mezzo up --pull`. The default leaves the choice to each service's pull_policy.
@@ -284,7 +285,7 @@ func (u *upper) takePullMode(args []string) ([]string, error) {
 		args = slices.Delete(args, i, i+1)
 	}
 	if !slices.Contains(pullModes, u.pull) {
-		return nil, fmt.Errorf("--pull=%.40s: want one of %s", u.pull, strings.Join(pullModes, ", "))
+		return nil, failure.Invalid.Errorf("--pull=%.40s: want one of %s", u.pull, strings.Join(pullModes, ", "))
 	}
 	return args, nil
 }
@@ -310,8 +311,8 @@ func (u *upper) resolve(ctx context.Context) error {
 	for _, s := range all {
 		name, applied := s.Task.Image.Name, len(u.only) == 0 || slices.Contains(u.only, s.Name)
 		if applied && u.pull == pullNever && s.Task.Image.Digest == "" && !uploads.IsImage(name) && !strings.HasPrefix(name, "file:") {
-			return fmt.Errorf("--pull=never: agents may have to pull %s for %s; upload it with `mezzo image push`, or pass --pull=missing",
-				name, s.Name)
+			return failure.Conflict.Errorf("--pull=never: agents may have to pull %s for %s; upload it with `mezzo image push`, "+
+				"or pass --pull=missing", name, s.Name)
 		}
 	}
 	pulled, err := u.puller().pullAll(ctx, all, func(s *spec.Service) bool {

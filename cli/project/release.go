@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -121,7 +122,7 @@ With SERVICE, only that service is rolled back; ` + "`mezzo describe SERVICE` li
 			return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Data: data, DryRun: *dryRun}}, nil
 		}
 		if s.Project.Name != ref && slices.ContainsFunc(c.Projects, func(p services.Project) bool { return p.Name == ref }) {
-			return nil, fmt.Errorf("%s is both a project and a service; write %[1]s/ for the project, or %s", ref, s)
+			return nil, failure.Invalid.Errorf("%s is both a project and a service; write %[1]s/ for the project, or %s", ref, s)
 		}
 		return []services.Command{{Scope: s.Scope(), Verb: services.Rollback, Release: number, Data: data, DryRun: *dryRun}}, nil
 	})

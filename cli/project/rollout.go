@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
@@ -144,7 +145,7 @@ func (r *rollout) await(ctx context.Context, timeout time.Duration) error {
 			r.show("", output.OneLine(err.Error())+"; still waiting", false /* failure */)
 		}
 		if timeout > 0 && time.Since(r.began) > timeout {
-			return fmt.Errorf("not done after %v; the cluster goes on. `mezzo services %s` shows the state", timeout, r.plan.Project)
+			return failure.Timeout.Errorf("not done after %v; the cluster goes on. `mezzo services %s` shows the state", timeout, r.plan.Project)
 		}
 		if err := r.awaitChange(ctx, waiter, timeout); err != nil {
 			return err
@@ -216,7 +217,7 @@ func (r *rollout) explain(ctx context.Context, v *services.Verdict) error {
 			r.printLastOutput(ctx, r.service(c.Service))
 		}
 	}
-	return errors.New(joinLines(v.Reason))
+	return failure.Failed.Errorf("%s", joinLines(v.Reason))
 }
 
 // printReturn prints why the release of a verdict was rolled back, with the output of the task that has failed.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/compose"
@@ -65,7 +66,7 @@ func (u *upper) prepareRun(ctx context.Context) error {
 	for _, v := range u.file.Project.Volumes {
 		isKnown := slices.ContainsFunc(existing.Volumes, func(other services.Volume) bool { return resolve.NamesVolume(other, v.Name) })
 		if v.External && !isKnown && slices.Contains(mounted, v.Name) {
-			return fmt.Errorf("the external volume %s does not exist; `mezzo volumes import` creates one", v.Name)
+			return failure.NotFound.Errorf("the external volume %s does not exist; `mezzo volumes import` creates one", v.Name)
 		}
 	}
 	defer u.closeImages()
@@ -122,7 +123,7 @@ func AwaitDependencies(
 			progress("%s", line)
 			shown, changed = line, time.Now()
 		} else if time.Since(changed) > spec.DefaultDeadline.D() {
-			return fmt.Errorf("gave up after %v of %s", spec.DefaultDeadline, line)
+			return failure.Timeout.Errorf("gave up after %v of %s", spec.DefaultDeadline, line)
 		}
 		if err := r.awaitChange(ctx, waiter, 0 /* timeout */); err != nil {
 			return err
@@ -143,7 +144,7 @@ func (r *rollout) unmet(v *services.Verdict, all []spec.Dependency) (line string
 		case c.Outcome == services.InProgress, c.Outcome == services.Succeeded:
 			line = cmp.Or(line, fmt.Sprintf("waiting until %s is %s: it is %s", d.Service, d.Until, output.OneLine(c.Reason)))
 		case !d.Optional:
-			return "", fmt.Errorf("the task depends on %s: %s; --no-deps runs without it", d.Service, output.OneLine(c.Reason))
+			return "", failure.Failed.Errorf("the task depends on %s: %s; --no-deps runs without it", d.Service, output.OneLine(c.Reason))
 		}
 	}
 	return line, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/compose"
@@ -98,7 +99,7 @@ func UpCommand(d cmdutil.Deps) *cobra.Command {
 			return err
 		}
 		if u.exitCode && !u.planOnly {
-			return errors.New("--exit-code needs --dry-run")
+			return failure.Invalid.Errorf("--exit-code needs --dry-run")
 		}
 		if load, err = d.ComposeOptions(load); err != nil {
 			return err
@@ -187,7 +188,7 @@ type upper struct {
 func (u *upper) checkBuildFiles() error {
 	isMissing := func(n compose.Note) bool { return n.Question && n.Key == "build" }
 	if i := slices.IndexFunc(u.file.Notes, isMissing); i >= 0 && u.rebuild {
-		return fmt.Errorf("nothing has changed: the files to build %s are missing; correct build.context, or leave out --build",
+		return failure.Invalid.Errorf("nothing has changed: the files to build %s are missing; correct build.context, or leave out --build",
 			u.file.Notes[i].Service)
 	}
 	if u.noBuild {
@@ -351,7 +352,8 @@ func (u *upper) explainPlanError(ctx context.Context, err error) error {
 func checkImported(file *compose.Result, existing []services.Volume) (err error) {
 	for _, w := range file.Unseeded {
 		if !slices.ContainsFunc(existing, func(v services.Volume) bool { return resolve.NamesVolume(v, w.Volume) && v.AgentID != "" }) {
-			err = errors.Join(err, fmt.Errorf("%s can't be uploaded with the file: %s. Stop what writes to it, and copy it to an agent with "+
+			err = errors.Join(err, failure.Invalid.Errorf("%s can't be uploaded with the file: %s. Stop what writes to it, "+
+				"and copy it to an agent with "+
 				"`mezzo volumes import AGENT %s %[1]s`; `mezzo volumes adopt AGENT` copies all data of a project from Docker",
 				w.Origin, w.Why, w.Volume))
 		}
@@ -385,5 +387,5 @@ func explainRefusal(err error) error {
 	for i := range lines {
 		lines[i] = output.OneLine(lines[i])
 	}
-	return fmt.Errorf("nothing has changed, because of %d problems:\n  %s", len(e.Problems), strings.Join(lines, "\n  "))
+	return failure.Of(err).Errorf("nothing has changed, because of %d problems:\n  %s", len(e.Problems), strings.Join(lines, "\n  "))
 }

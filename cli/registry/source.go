@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -18,6 +17,7 @@ import (
 	"github.com/docker/cli/cli/config/types"
 
 	"mezzo/api/mesos/secrets"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/registrylogin"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/internal/sorted"
@@ -46,9 +46,9 @@ type source struct {
 func (s source) read(d cmdutil.Deps, registry string) (l login, origin string, err error) {
 	switch {
 	case s.file != "" && (s.user != "" || s.stdin):
-		return l, "", errors.New("--authfile can't be combined with --username or --password-stdin")
+		return l, "", failure.Invalid.Errorf("--authfile can't be combined with --username or --password-stdin")
 	case s.stdin && s.user == "":
-		return l, "", errors.New("--password-stdin needs --username")
+		return l, "", failure.Invalid.Errorf("--password-stdin needs --username")
 	case s.user != "":
 		l.Username = s.user
 		l.Password, err = s.readPassword(d)
@@ -66,7 +66,7 @@ func (s source) read(d cmdutil.Deps, registry string) (l login, origin string, e
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && s.file == "":
 		case err != nil:
-			return l, "", fmt.Errorf("read the credentials for %s from %s: %w", registry, path, err)
+			return l, "", failure.Invalid.Errorf("read the credentials for %s from %s: %w", registry, path, err)
 		case l.isEmpty():
 		case l.Username == "":
 			return l, "from " + path, nil
@@ -74,7 +74,7 @@ func (s source) read(d cmdutil.Deps, registry string) (l login, origin string, e
 			return l, "of " + l.Username + " from " + path, nil
 		}
 	}
-	return l, "", fmt.Errorf("there are no credentials for %[1]s in %[2]s; run `docker login %[1]s` first, or add --username",
+	return l, "", failure.Invalid.Errorf("there are no credentials for %[1]s in %[2]s; run `docker login %[1]s` first, or add --username",
 		registry, strings.Join(paths, " or "))
 }
 
@@ -87,7 +87,7 @@ func (s source) readPassword(d cmdutil.Deps) (password string, err error) {
 		password = strings.TrimRight(string(text), "\r\n")
 	}
 	if err == nil && password == "" {
-		err = errors.New("the password is empty; type it, or write it to stdin")
+		err = failure.Invalid.Errorf("the password is empty; type it, or write it to stdin")
 	}
 	return password, err
 }
@@ -125,7 +125,7 @@ func loginIn(d cmdutil.Deps, path, registry string) (login, error) {
 	}
 	file, err := dockerconfig.LoadFromReader(bytes.NewReader(text))
 	if err != nil { // Its text may quote a password.
-		return login{}, errors.New("it does not have the format of Docker's config.json")
+		return login{}, failure.Invalid.Errorf("it does not have the format of Docker's config.json")
 	}
 	for _, key := range keysOf(file, registry) {
 		auth, err := file.GetAuthConfig(key)

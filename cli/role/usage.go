@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/dailyusage"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
 )
@@ -48,7 +49,7 @@ the largest waste first, each with a suggested size.`,
 	oversized := cmd.Flags().Bool("oversized", false, "list the services and jobs that reserve far more than they use, with a suggested size")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
 		if *oversized && (*from+*to != "" || o.Output == "csv") {
-			return errors.New("--oversized covers the last 8 days, and can't be combined with --from, --to or -o csv")
+			return failure.Invalid.Errorf("--oversized covers the last 8 days, and can't be combined with --from, --to or -o csv")
 		}
 		if *oversized {
 			return listOversized(ctx, d, op, o)

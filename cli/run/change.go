@@ -2,13 +2,13 @@ package run
 
 import (
 	"context"
-	"errors"
 	"math"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/internal/cmdutil"
@@ -100,7 +100,7 @@ func (c *changeFlags) request(ctx context.Context, op *cmdutil.Operator, f *pfla
 		Preemptible: ifGiven(f, "preemptible", c.preemptible),
 	}
 	if c.noAfter && len(c.after)+len(c.afterAny) > 0 {
-		return req, errors.New("--no-after can't be combined with --after or --after-any")
+		return req, failure.Invalid.Errorf("--no-after can't be combined with --after or --after-any")
 	}
 	if req.After, err = prerequisites(ctx, op, c.after, c.afterAny); err != nil {
 		return req, err
@@ -109,7 +109,7 @@ func (c *changeFlags) request(ctx context.Context, op *cmdutil.Operator, f *pfla
 		req.After = []services.Prerequisite{}
 	}
 	if req.SetsOnlyHold() {
-		return req, errors.New("nothing to change: add a flag such as --priority, --timeout or --mem")
+		return req, failure.Invalid.Errorf("nothing to change: add a flag such as --priority, --timeout or --mem")
 	}
 	return req, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/attach"
 	"mezzo/cli/internal/cmdutil"
@@ -59,7 +60,8 @@ func (c *console) copyOutput(ctx context.Context, m *runTask) {
 			if c.interactive {
 				what = "input or output"
 			}
-			c.fail(fmt.Errorf("the %s of task %s is incomplete: %s; `mezzo logs %[2]s` shows what its log has kept", what, m.id, errs.Text(err)))
+			c.fail(failure.Failed.Errorf("the %s of task %s is incomplete: %s; `mezzo logs %[2]s` shows what its log has kept",
+				what, m.id, errs.Text(err)))
 		}
 	}()
 }

@@ -1,7 +1,6 @@
 package run
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"mezzo/api/mesos/resources"
+	"mezzo/api/mezzo/failure"
 )
 
 // deviceSpec holds the unparsed flags of `mezzo run` that ask for devices.
@@ -34,7 +34,7 @@ func (s *deviceSpec) addTo(want map[string]int64) error {
 	add := func(flag, resource, number string) error {
 		n, err := strconv.ParseUint(number, 10, 16)
 		if err != nil {
-			return fmt.Errorf("%s: %q: want the number of devices, such as 1; the agent chooses which ones", flag, number)
+			return failure.Invalid.Errorf("%s: %q: want the number of devices, such as 1; the agent chooses which ones", flag, number)
 		}
 		if n > 0 {
 			want[resource] += int64(n)
@@ -48,9 +48,9 @@ func (s *deviceSpec) addTo(want map[string]int64) error {
 		case strings.HasPrefix(value, "/"): // see files
 			continue
 		case vendor == "" || class == "":
-			return fmt.Errorf("--device %q: want a CDI kind such as example.com/fpga; see docs/guides/devices.md", value)
+			return failure.Invalid.Errorf("--device %q: want a CDI kind such as example.com/fpga; see docs/guides/devices.md", value)
 		case class == "gpu":
-			return fmt.Errorf("--device %s: use --gpus NUMBER for the GPUs of any vendor", value)
+			return failure.Invalid.Errorf("--device %s: use --gpus NUMBER for the GPUs of any vendor", value)
 		case !hasNumber:
 			number = "1"
 		}

@@ -15,6 +15,7 @@ import (
 	"mezzo/api/mesos/mesosjson"
 	"mezzo/api/mesos/resources"
 	"mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/resolve"
 	"mezzo/internal/sorted"
@@ -105,19 +106,19 @@ func hideVariables(env *v1.Environment) {
 func readGroup(file string) (*group, error) {
 	f, err := os.Open(file)
 	if err != nil {
-		return nil, fmt.Errorf("--group: %w", err)
+		return nil, failure.Invalid.Errorf("--group: %w", err)
 	}
 	defer f.Close()
 	data, err := io.ReadAll(io.LimitReader(f, maxGroupBytes+1))
 	if err != nil {
-		return nil, fmt.Errorf("--group: %w", err)
+		return nil, failure.Invalid.Errorf("--group: %w", err)
 	}
 	if len(data) > maxGroupBytes {
-		return nil, fmt.Errorf("--group %s: has more than %d bytes", file, maxGroupBytes)
+		return nil, failure.Invalid.Errorf("--group %s: has more than %d bytes", file, maxGroupBytes)
 	}
 	r, err := parseGroup(data)
 	if err != nil {
-		return nil, fmt.Errorf("--group %s: %w", file, err)
+		return nil, failure.Invalid.Errorf("--group %s: %w", file, err)
 	}
 	// Name the group after the file. taskName derives a valid name from an image reference, so the
 	// file's name poses as one.
@@ -139,7 +140,7 @@ func parseGroup(data []byte) (*group, error) {
 		return nil, err
 	}
 	if len(file.Tasks) == 0 {
-		return nil, errors.New(`the file has no tasks: want {"tasks": [{"name": …, "command": …}, …]}`)
+		return nil, failure.Invalid.Errorf(`the file has no tasks: want {"tasks": [{"name": …, "command": …}, …]}`)
 	}
 	r := &group{executor: &v1.ExecutorInfo{Type: v1.ExecutorInfo_DEFAULT.Enum()}}
 	seen := make(map[string]bool)
@@ -149,7 +150,7 @@ func parseGroup(data []byte) (*group, error) {
 			return nil, fmt.Errorf("task %d: %w", i+1, err)
 		}
 		if id := t.GetTaskId().GetValue(); id != "" && seen[id] {
-			return nil, fmt.Errorf("task %d: another task has the ID %q, too", i+1, id)
+			return nil, failure.Invalid.Errorf("task %d: another task has the ID %q, too", i+1, id)
 		}
 		seen[t.GetTaskId().GetValue()] = true
 		if t.GetTaskId().GetValue() == "" {
@@ -164,7 +165,7 @@ func parseGroup(data []byte) (*group, error) {
 // required fields, so parseMember first modifies raw by adding placeholders for the missing ones.
 func parseMember(i int, raw map[string]json.RawMessage) (*v1.TaskInfo, map[string]float64, error) {
 	if raw == nil {
-		return nil, nil, errors.New(`want an object, {"name": …, "command": …}, not null`)
+		return nil, nil, failure.Invalid.Errorf(`want an object, {"name": …, "command": …}, not null`)
 	}
 	for field, placeholder := range map[string]string{"task_id": `{"value":""}`, "name": `""`} {
 		if _, ok := raw[field]; !ok {
@@ -193,12 +194,12 @@ func parseMember(i int, raw map[string]json.RawMessage) (*v1.TaskInfo, map[strin
 	want := map[string]float64{"cpus": groupCPUs, "mem": groupMiB}
 	for _, r := range t.GetResources() {
 		if r.Scalar == nil {
-			return nil, nil, fmt.Errorf("resource %s: a task group can only ask for scalars like cpus and mem", r.GetName())
+			return nil, nil, failure.Invalid.Errorf("resource %s: a task group can only ask for scalars like cpus and mem", r.GetName())
 		}
 		v := r.GetScalar().GetValue()
 		// cmdutil.MaxMiB serves as the upper bound for all resources. The negated form also rejects NaN.
 		if !(v >= cmdutil.MinAmount && v <= cmdutil.MaxMiB) {
-			return nil, nil, fmt.Errorf("resource %s: %v is not positive", r.GetName(), v)
+			return nil, nil, failure.Invalid.Errorf("resource %s: %v is not positive", r.GetName(), v)
 		}
 		want[r.GetName()] = v
 	}
@@ -209,7 +210,7 @@ func parseMember(i int, raw map[string]json.RawMessage) (*v1.TaskInfo, map[strin
 func checkName(what, name string) error {
 	if len(name) > 200 || name == "." || name == ".." ||
 		strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == '/' || r == '\\' || r == 0x7f }) {
-		return fmt.Errorf("%s %q: want at most 200 characters, without spaces and slashes", what, name)
+		return failure.Invalid.Errorf("%s %q: want at most 200 characters, without spaces and slashes", what, name)
 	}
 	return nil
 }

@@ -2,14 +2,13 @@ package run
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services/spec"
 )
 
@@ -36,7 +35,7 @@ func (h *healthSpec) addFlags(f *pflag.FlagSet) {
 // for the image's own command.
 func (h *healthSpec) apply(t *spec.Task) (err error) {
 	if h.delay < 0 || h.interval < 0 || h.timeout < 0 || h.grace < 0 {
-		return errors.New("--health-delay, --health-interval, --health-timeout and --health-grace can't be negative")
+		return failure.Invalid.Errorf("--health-delay, --health-interval, --health-timeout and --health-grace can't be negative")
 	}
 	const never, endless = 366 * 24 * time.Hour, 1_000_000 // the most that a spec allows
 	t.Health = &spec.Health{
@@ -55,7 +54,7 @@ func (h *healthSpec) apply(t *spec.Task) (err error) {
 	case h.tcp:
 		t.Health.TCPPort, err = parsePort("--health-tcp", h.tcp)
 	default:
-		err = errors.New("a task can have only one health check: use one of --health-cmd, --health-http and --health-tcp")
+		err = failure.Invalid.Errorf("a task can have only one health check: use one of --health-cmd, --health-http and --health-tcp")
 	}
 	return err
 }
@@ -63,7 +62,7 @@ func (h *healthSpec) apply(t *spec.Task) (err error) {
 func parsePort(flag, text string) (int, error) {
 	port, err := strconv.ParseUint(text, 10, 16)
 	if err != nil || port == 0 {
-		return 0, fmt.Errorf("%s %q: want a port from 1 to 65535", flag, text)
+		return 0, failure.Invalid.Errorf("%s %q: want a port from 1 to 65535", flag, text)
 	}
 	return int(port), nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -46,7 +47,8 @@ func queueHistoryCommand(d cmdutil.Deps) *cobra.Command {
 		}
 		if filter.Name != "" && len(h.Jobs) == 0 {
 			if _, scope, err := resolve.ProjectJobs(ctx, d, op, filter.Name); err == nil && scope.Service != "" {
-				return fmt.Errorf("%s/%s is a job of a Compose file; `mezzo queue %[1]s/%[2]s` lists its runs", scope.Project, scope.Service)
+				return failure.Invalid.Errorf("%s/%s is a job of a Compose file; `mezzo queue %[1]s/%[2]s` lists its runs",
+					scope.Project, scope.Service)
 			}
 			if err := resolve.CheckElsewhere(ctx, op, o, resolve.AnyJob, filter.Name); err != nil {
 				return err

@@ -1,13 +1,13 @@
 package run
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"mezzo/api/lazy"
 	"mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/readable"
 )
 
@@ -39,20 +39,20 @@ func (s *runSpec) setArguments(flags *pflag.FlagSet, args []string) {
 func (s *runSpec) checkImageGiven(flags *pflag.FlagSet) error {
 	for _, name := range imageFlags() {
 		if s.hostFiles && flags.Changed(name) {
-			return fmt.Errorf("--%s can't be combined with --host-files: it needs an image", name)
+			return failure.Invalid.Errorf("--%s can't be combined with --host-files: it needs an image", name)
 		}
 	}
 	switch {
 	case s.image != "" && s.hostFiles:
-		return fmt.Errorf("--host-files can't be combined with --image: the task would see the files of %s", s.image)
+		return failure.Invalid.Errorf("--host-files can't be combined with --image: the task would see the files of %s", s.image)
 	case s.image != "" || s.hostFiles || len(s.command) == 0:
 		return nil // a run with neither an image nor a command is left for job to reject
 	}
 	onHost := commandLine(flags, "--host-files", s.command)
 	if !imageLike().MatchString(s.command[0]) {
-		return fmt.Errorf("missing image: add --image=IMAGE, or run %s on the agent's own files: `%s`", s.command[0], onHost)
+		return failure.Invalid.Errorf("missing image: add --image=IMAGE, or run %s on the agent's own files: `%s`", s.command[0], onHost)
 	}
-	return fmt.Errorf("missing image. To run in the image %s: `%s`. To run the program %s on the agent's own files: `%s`",
+	return failure.Invalid.Errorf("missing image. To run in the image %s: `%s`. To run the program %s on the agent's own files: `%s`",
 		s.command[0], commandLine(flags, "--image="+readable.QuoteWord(s.command[0]), s.command[1:]), s.command[0], onHost)
 }
 
@@ -91,8 +91,8 @@ const imageField = `"container": {"type": "MESOS", "mesos": {"image": {"type": "
 func checkGroupImages(file string, tasks []*v1.TaskInfo) error {
 	for i, t := range tasks {
 		if !hasImage(t.GetContainer()) {
-			return fmt.Errorf("--group %s: task %d (%s) has no image: add %s to it, or give --host-files to run it on the agent's own files",
-				file, i+1, t.GetName(), imageField)
+			return failure.Invalid.Errorf("--group %s: task %d (%s) has no image: add %s to it, "+
+				"or give --host-files to run it on the agent's own files", file, i+1, t.GetName(), imageField)
 		}
 	}
 	return nil

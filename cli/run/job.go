@@ -16,6 +16,7 @@ import (
 	"mezzo/api/mesos/labels"
 	"mezzo/api/mesos/resources/shortage"
 	"mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/views"
@@ -54,7 +55,7 @@ type jobRun struct {
 }
 
 // errDetached ends a run that leaves its task alone.
-var errDetached = errors.New("detached from the task")
+var errDetached = failure.Invalid.Errorf("detached from the task")
 
 // run submits the job, follows it until it has ended or the run is detached, and returns the exit code.
 func (r *jobRun) run(ctx context.Context) (int, error) {
@@ -154,7 +155,7 @@ func watchJob(
 			return err
 		}
 		if !errors.As(err, new(*client.NoLeaderError)) && client.StatusOf(err) == 0 {
-			err = errors.New("the leader does not answer")
+			err = failure.NoLeader.Errorf("the leader does not answer")
 		}
 		lost(err)
 		if err := pause.For(ctx, retry.Next()); err != nil {

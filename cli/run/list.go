@@ -379,7 +379,7 @@ func waitForRun(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, o *cm
 		err = printRuns(d, []services.Run{run})
 	}
 	if err == nil && run.Outcome != services.Succeeded {
-		return &cmdutil.ExitError{Code: 1}
+		return cmdutil.ExitAs(1)
 	}
 	return err
 }
@@ -399,6 +399,6 @@ func orProjectJob(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref
 	if !found {
 		return err
 	}
-	return fmt.Errorf("%s/%s is a job of a Compose file: `mezzo queue run` runs it now, `mezzo stop` ends its run and pauses its "+
+	return failure.Invalid.Errorf("%s/%s is a job of a Compose file: `mezzo queue run` runs it now, `mezzo stop` ends its run and pauses its "+
 		"schedule, `mezzo start` resumes that, and `mezzo up` changes it", scope.Project, scope.Service)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/containerizer/dockerrun"
@@ -26,7 +27,7 @@ func (s *taskSpec) applyVolumes(t *spec.Task) error {
 			m = spec.Mount{Kind: spec.AnonymousMount, Target: path.Clean(source), ReadOnly: readOnly}
 		}
 		if !path.IsAbs(m.Target) || strings.Contains(m.Target, ":") || m.Kind == spec.VolumeMount && dockerrun.CheckVolumeName(source) != nil {
-			return fmt.Errorf("--volume %q: want /host/path:/container/path or NAME:/container/path, "+
+			return failure.Invalid.Errorf("--volume %q: want /host/path:/container/path or NAME:/container/path, "+
 				"with :ro at the end to mount it read-only; --bundle uploads files of this machine", v)
 		}
 		t.Mounts = append(t.Mounts, m)
@@ -47,7 +48,7 @@ func (b *bundleSpec) pack(t *spec.Task) error {
 		paths, isSeed := strings.CutSuffix(flag, ":seed")
 		source, target, _ := strings.Cut(strings.TrimSuffix(paths, ":ro"), ":")
 		if source == "" || target == "" || strings.Contains(target, ":") {
-			return fmt.Errorf("--bundle %q: want SOURCE:TARGET or SOURCE:TARGET:seed, as in ./conf:/etc/app", flag)
+			return failure.Invalid.Errorf("--bundle %q: want SOURCE:TARGET or SOURCE:TARGET:seed, as in ./conf:/etc/app", flag)
 		}
 		a, err := bundle.PackProject(source, bundle.ProjectOptions{MountPoints: b.mountPointsIn(path.Clean(target), t), IsKey: b.isKey})
 		if err != nil {
@@ -60,7 +61,7 @@ func (b *bundleSpec) pack(t *spec.Task) error {
 		case !isSeed:
 			t.Mounts = append(t.Mounts, spec.Mount{Kind: spec.BundleMount, Bundle: digest, Subpath: a.Bundle.Path, Target: target})
 		case seeded < 0 || a.Bundle.Path != "":
-			return fmt.Errorf("--bundle %q: a seed is a directory that fills a volume; add -v NAME:%s", flag, target)
+			return failure.Invalid.Errorf("--bundle %q: a seed is a directory that fills a volume; add -v NAME:%s", flag, target)
 		default:
 			t.Mounts[seeded].Bundle = digest
 		}

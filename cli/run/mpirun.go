@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"path/filepath"
 	"slices"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/views"
@@ -82,7 +82,7 @@ func MPIRunCommand(d cmdutil.Deps) *cobra.Command {
 		case err != nil:
 			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: err}
 		case code != 0:
-			return &cmdutil.ExitError{Code: code}
+			return cmdutil.ExitAs(code)
 		}
 		return nil
 	}
@@ -94,7 +94,7 @@ func MPIRunCommand(d cmdutil.Deps) *cobra.Command {
 const packedWait = 30 * time.Second
 
 // errNoRoomToPack means that a gang was dropped after packedWait, and that none of its tasks has run.
-var errNoRoomToPack = errors.New("the packed ranks have found no capacity")
+var errNoRoomToPack = failure.Invalid.Errorf("the packed ranks have found no capacity")
 
 // rankSize checks s, and returns what one rank needs.
 func (s *mpiSpec) rankSize() (views.Amounts, error) {
@@ -102,13 +102,13 @@ func (s *mpiSpec) rankSize() (views.Amounts, error) {
 	mem, memErr := cmdutil.ParseMiB("--mem", s.mem)
 	problems := []error{cpusErr, memErr}
 	if len(s.program) == 0 {
-		problems = append(problems, errors.New("missing PROGRAM"))
+		problems = append(problems, failure.Invalid.Errorf("missing PROGRAM"))
 	}
 	if s.ranks < 1 {
-		problems = append(problems, fmt.Errorf("-n %d: want at least 1 rank", s.ranks))
+		problems = append(problems, failure.Invalid.Errorf("-n %d: want at least 1 rank", s.ranks))
 	}
 	if s.perAgent < 0 {
-		problems = append(problems, fmt.Errorf("--ppn %d: want at least 1 rank", s.perAgent))
+		problems = append(problems, failure.Invalid.Errorf("--ppn %d: want at least 1 rank", s.perAgent))
 	}
 	return views.Amounts{CPUs: cpus, MemBytes: mem * (1 << 20)}, errors.Join(problems...)
 }
@@ -138,7 +138,7 @@ func pack(ranks int, rank views.Amounts, agents []views.Agent) int {
 // submission returns a gang without its command, whose tasks have room for each ranks. It also returns how many each task starts.
 func (s *mpiSpec) submission(rank views.Amounts, each int) (sub *services.OneOffSubmission, ranks []int, err error) {
 	if (s.ranks-1)/each >= services.MaxGang {
-		return nil, nil, fmt.Errorf("-n %d: that needs more than %d tasks; raise --ppn", s.ranks, services.MaxGang)
+		return nil, nil, failure.Invalid.Errorf("-n %d: that needs more than %d tasks; raise --ppn", s.ranks, services.MaxGang)
 	}
 	for left := s.ranks; left > 0; left -= each {
 		ranks = append(ranks, min(left, each))
@@ -247,7 +247,8 @@ func (s *mpiSpec) run(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator,
 		r.warn("found no capacity for %d ranks in each task within %v; trying again with a task for each rank", each, packedWait)
 		return 0, errNoRoomToPack
 	case !program.endsAfter(ctx, output):
-		return 0, errors.New("the ranks have ended, but mpiexec still waits for them; check that the agents reach this machine (--address)")
+		return 0, failure.Failed.Errorf("the ranks have ended, but mpiexec still waits for them; " +
+			"check that the agents reach this machine (--address)")
 	}
 	return program.code, program.err
 }

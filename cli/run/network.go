@@ -2,14 +2,13 @@ package run
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	netrequest "mezzo/api/mesos/network/request"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services/spec"
 )
 
@@ -48,11 +47,11 @@ func (s networkSpec) apply(job *spec.OneOff, name, usual string) error {
 		case n != "host" && n != "none":
 			job.Networks = append(job.Networks, cmp.Or(map[string]string{"bridge": netrequest.Default}[n], n))
 		case len(s.networks) > 1:
-			return fmt.Errorf("--network %s can't be combined with another network", n)
+			return failure.Invalid.Errorf("--network %s can't be combined with another network", n)
 		case needsMezzo:
-			return fmt.Errorf("--publish, --service and --alias need --network mezzo or another network of the cluster, not %s", n)
+			return failure.Invalid.Errorf("--publish, --service and --alias need --network mezzo or another network of the cluster, not %s", n)
 		case n == "none" && t.HostFiles:
-			return errors.New("--network none can't be combined with --host-files")
+			return failure.Invalid.Errorf("--network none can't be combined with --host-files")
 		default:
 			t.NetworkMode = spec.NetworkMode(n)
 		}
@@ -87,7 +86,7 @@ func (s *networkSpec) parse(name string) (r netrequest.Request, err error) {
 	for _, n := range names {
 		switch {
 		case (n == "host" || n == "none") && len(names) > 1:
-			return r, fmt.Errorf("--network %s can't be combined with another network", n)
+			return r, failure.Invalid.Errorf("--network %s can't be combined with another network", n)
 		case n == "host":
 		case n == "none":
 			r.LoopbackOnly = true
@@ -100,12 +99,12 @@ func (s *networkSpec) parse(name string) (r netrequest.Request, err error) {
 		}
 	}
 	if needsMezzo && len(r.Networks) == 0 {
-		return r, errors.New("--publish, --service and --alias need --network mezzo or --network mezzo/NAME")
+		return r, failure.Invalid.Errorf("--publish, --service and --alias need --network mezzo or --network mezzo/NAME")
 	}
 	for _, text := range s.published {
 		p, err := netrequest.ParsePort(text, netrequest.Everywhere)
 		if err != nil {
-			return r, fmt.Errorf("--publish: %w", err)
+			return r, failure.Invalid.Errorf("--publish: %w", err)
 		}
 		r.Ports = append(r.Ports, p)
 	}

@@ -2,13 +2,13 @@ package run
 
 import (
 	"errors"
-	"fmt"
 	"path"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/containerizer/dockerrun"
 )
@@ -97,7 +97,7 @@ func (s *taskSpec) applyImage(t *spec.Task) error {
 	var problems []error
 	add := func(key, value string) {
 		if _, err := dockerrun.Parse([]dockerrun.Parameter{{Key: key, Value: value}}); err != nil {
-			problems = append(problems, errors.New(errs.Text(err)))
+			problems = append(problems, failure.Invalid.Errorf("%s", errs.Text(err)))
 		}
 		t.Options = append(t.Options, spec.Option{Key: key, Value: value})
 	}
@@ -106,7 +106,7 @@ func (s *taskSpec) applyImage(t *spec.Task) error {
 	}
 	for _, dir := range s.docker["workdir"] {
 		if !path.IsAbs(dir) {
-			problems = append(problems, fmt.Errorf("--workdir %q: want an absolute path", dir))
+			problems = append(problems, failure.Invalid.Errorf("--workdir %q: want an absolute path", dir))
 		}
 	}
 	if s.image == "" {
@@ -118,10 +118,10 @@ func (s *taskSpec) applyImage(t *spec.Task) error {
 	}
 	t.Image, t.Command = spec.Image{Name: s.image, AlwaysPull: s.pull == "always", PullSecret: s.pullSecret}, s.command
 	if strings.HasPrefix(s.image, "/") || strings.HasPrefix(s.image, ".") { // The agent would reject it too, but only after the launch.
-		return fmt.Errorf("--image %q: want a reference like busybox:1.36, or file:///path of an archive on the agent", s.image)
+		return failure.Invalid.Errorf("--image %q: want a reference like busybox:1.36, or file:///path of an archive on the agent", s.image)
 	}
 	if s.pull != "missing" && s.pull != "always" {
-		problems = append(problems, fmt.Errorf("--pull %q: want missing or always", s.pull))
+		problems = append(problems, failure.Invalid.Errorf("--pull %q: want missing or always", s.pull))
 	}
 	if s.entrypoint != nil {
 		t.Entrypoint = []string{*s.entrypoint}

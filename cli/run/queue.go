@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/readable"
@@ -78,7 +79,7 @@ func (q *queueFlags) checkCounts(f *pflag.FlagSet) error {
 	counts := map[string]int{"array": cmp.Or(q.Array, q.Indexes.Len()), "parallel": q.Parallel, "gang": q.Gang, "per-agent": q.perAgent}
 	for _, name := range sorted.Keys(counts) {
 		if counts[name] == 0 && f.Changed(name) {
-			return fmt.Errorf("--%s 0: it must be at least 1", name)
+			return failure.Invalid.Errorf("--%s 0: it must be at least 1", name)
 		}
 	}
 	return nil
@@ -231,9 +232,9 @@ func queueWaitCommand(d cmdutil.Deps) *cobra.Command {
 		if job.Array.Count > 0 && !job.Gang {
 			advice := results.Advise(ctx, op, job, job.ID)
 			op.Progress("%s", advice.Why(advice.AfterFailure()))
-			return &cmdutil.ExitError{Code: 1}
+			return cmdutil.ExitAs(1)
 		}
-		return &cmdutil.ExitError{Code: exitCode(statusOf(job))}
+		return cmdutil.ExitAs(exitCode(statusOf(job)))
 	})
 }
 

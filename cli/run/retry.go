@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -111,7 +111,8 @@ func (r *retryFlags) retry(
 		op.Progress("no result of %s is missing", job.ID)
 		return &services.Retried{Jobs: []services.RetriedJob{}}, nil
 	default:
-		return nil, fmt.Errorf("%s%s", output.OrEmpty(job.Array.Count > 0, "elements "+shortIndexes(unreachable)+": "), onUnreachable)
+		return nil, failure.Conflict.Errorf("%s%s",
+			output.OrEmpty(job.Array.Count > 0, "elements "+shortIndexes(unreachable)+": "), onUnreachable)
 	}
 	retried, err := op.Services().RetryOneOff(ctx, request)
 	if unreachable.IsZero() {
@@ -128,12 +129,12 @@ func (r *retryFlags) retry(
 func (r *retryFlags) checkUpload(job *services.OneOff, dir string) error {
 	switch {
 	case job.OfColleague:
-		return fmt.Errorf("only %s, who has submitted it, can replace its files; retry it without --upload, or submit your own job",
+		return failure.Forbidden.Errorf("only %s, who has submitted it, can replace its files; retry it without --upload, or submit your own job",
 			output.OneLine(job.User))
 	case job.Upload == nil:
-		return errors.New("it has no uploaded directory to replace; submit it again with `mezzo run --upload`")
+		return failure.Conflict.Errorf("it has no uploaded directory to replace; submit it again with `mezzo run --upload`")
 	case cmp.Or(job.Upload.Path, dir) != dir && !r.otherDirectory:
-		return fmt.Errorf("its files are from %s, but this is %s; run the command there, or add --other-directory",
+		return failure.Conflict.Errorf("its files are from %s, but this is %s; run the command there, or add --other-directory",
 			output.OneLine(job.Upload.Path), output.OneLine(dir))
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/uploads"
@@ -116,10 +117,8 @@ func Command(d cmdutil.Deps) *cobra.Command {
 			return err
 		case err != nil:
 			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: err}
-		case code != 0:
-			return &cmdutil.ExitError{Code: code}
 		}
-		return nil
+		return cmdutil.ExitAs(code)
 	}
 	return cmd
 }
@@ -149,27 +148,28 @@ func (s *runSpec) check(flags *pflag.FlagSet, common []string) (err error) {
 	severalTasks := flags.Changed("array") || s.queue.Retries != 0
 	switch {
 	case flags.Changed("wait") && (!s.detach || s.wait < 0):
-		return errors.New("--wait needs --detach and a non-negative duration; without --detach, mezzo run waits until you interrupt it")
+		return failure.Invalid.Errorf("--wait needs --detach and a non-negative duration; without --detach, " +
+			"mezzo run waits until you interrupt it")
 	case s.masterTimeout < 0:
-		return fmt.Errorf("--master-timeout %v: can't be negative", s.masterTimeout)
+		return failure.Invalid.Errorf("--master-timeout %v: can't be negative", s.masterTimeout)
 	case !s.detach && s.groupFile == "" && severalTasks:
-		return errors.New("--array and --retries need --detach, because they start several tasks; " +
+		return failure.Invalid.Errorf("--array and --retries need --detach, because they start several tasks; " +
 			"`mezzo queue wait ID` waits for the end")
 	case s.queue.perAgent != 0 && s.queue.Gang == 0:
-		return errors.New("--per-agent needs --gang")
+		return failure.Invalid.Errorf("--per-agent needs --gang")
 	case s.queue.Gang != 0 && (s.tty || flags.Changed("stdin")):
-		return errors.New("--gang can't be combined with --stdin or --tty; `mezzo exec -it ID.RANK sh` enters a rank")
+		return failure.Invalid.Errorf("--gang can't be combined with --stdin or --tty; `mezzo exec -it ID.RANK sh` enters a rank")
 	case s.groupFile == "":
 		return s.checkImageGiven(flags)
 	case s.detach:
-		return errors.New("--detach can't be combined with --group, which runs in the foreground; " +
+		return failure.Invalid.Errorf("--detach can't be combined with --group, which runs in the foreground; " +
 			"the cluster keeps the services of a Compose file, and those that share a volume run on one agent")
 	case len(s.command) > 0:
-		return fmt.Errorf("unexpected argument %q: the commands of a group are in %s", s.command[0], s.groupFile)
+		return failure.Invalid.Errorf("unexpected argument %q: the commands of a group are in %s", s.command[0], s.groupFile)
 	}
 	flags.Visit(func(f *pflag.Flag) {
 		if !slices.Contains(groupFlags, f.Name) && !slices.Contains(common, f.Name) && err == nil {
-			err = fmt.Errorf("--%s can't be combined with --group: %s describes the tasks", f.Name, s.groupFile)
+			err = failure.Invalid.Errorf("--%s can't be combined with --group: %s describes the tasks", f.Name, s.groupFile)
 		}
 	})
 	return err

@@ -16,6 +16,7 @@ import (
 
 	"mezzo/api/mesos/network/request"
 	"mezzo/api/mesos/resources"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/compose"
@@ -101,7 +102,7 @@ func findServiceToRun(ctx context.Context, d cmdutil.Deps, o *cmdutil.Options, r
 	case slices.Contains(compose.ServiceNames(ctx, load), ref):
 		return &serviceRun{name: ref, load: &load}, nil
 	}
-	return nil, fmt.Errorf("project %s has no service %.70q; `mezzo services` lists them", project, name)
+	return nil, failure.NotFound.Errorf("project %s has no service %.70q; `mezzo services` lists them", project, name)
 }
 
 func withoutName(o compose.Options) compose.Options {
@@ -121,7 +122,7 @@ func (s *runSpec) chooseService(ctx context.Context, d cmdutil.Deps, o *cmdutil.
 	if err != nil || s.service == nil {
 		for _, name := range []string{"no-deps", "index", "service-ports", "use-aliases", "keep-data"} {
 			if flags.Changed(name) && err == nil {
-				err = fmt.Errorf("--%s needs a service, but no Compose file in this directory has one of that name", name)
+				err = failure.Invalid.Errorf("--%s needs a service, but no Compose file in this directory has one of that name", name)
 			}
 		}
 		return err
@@ -180,7 +181,7 @@ func (r *serviceRun) prepare(ctx context.Context, c *console, job *spec.OneOff) 
 func (r *serviceRun) checkIndex(ctx context.Context, op *cmdutil.Operator, s *spec.Service) error {
 	own := slices.DeleteFunc(s.Task.Volumes(), func(name string) bool { return !spec.PerReplica(name) })
 	if r.index < 1 {
-		return fmt.Errorf("--index %d: replicas are numbered from 1", r.index)
+		return failure.Invalid.Errorf("--index %d: replicas are numbered from 1", r.index)
 	}
 	if len(own) == 0 || r.index <= max(s.MostNumbers(), 1) {
 		return nil
@@ -192,7 +193,8 @@ func (r *serviceRun) checkIndex(ctx context.Context, op *cmdutil.Operator, s *sp
 	for _, name := range own {
 		name = spec.ForSlot(name, r.index)
 		if !slices.ContainsFunc(existing.Volumes, func(v services.Volume) bool { return resolve.NamesVolume(v, name) }) {
-			return fmt.Errorf("--index %d: %s has no such replica, and no volume %s exists; `mezzo volumes` lists them", r.index, r.name, name)
+			return failure.NotFound.Errorf("--index %d: %s has no such replica, and no volume %s exists; `mezzo volumes` lists them",
+				r.index, r.name, name)
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"mezzo/api/mesos/resources"
 	"mezzo/api/mesos/resources/shortage"
 	"mezzo/api/mesos/secrets"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/internal/cmdutil"
 )
@@ -52,7 +53,7 @@ type sizeSpec struct {
 // the user sees them together. lookup reads the local environment, for `--env KEY`.
 func (s *taskSpec) job(lookup func(string) string) (*spec.OneOff, error) {
 	if s.image == "" && len(s.command) == 0 {
-		return nil, errors.New("nothing to run: name an image, or add --host-files and a command")
+		return nil, failure.Invalid.Errorf("nothing to run: name an image, or add --host-files and a command")
 	}
 	job := &spec.OneOff{Name: cmp.Or(s.name, taskName(s)), Task: spec.Task{
 		URIs: s.uris, Terminal: s.window, StopGrace: spec.Duration(cmp.Or(s.grace, defaultKillGrace)), TimeLimit: spec.Duration(s.timeout),
@@ -70,10 +71,10 @@ func (s *taskSpec) job(lookup func(string) string) (*spec.OneOff, error) {
 		s.health.apply(t), s.network.apply(job, s.name, lookup(networkVariable)),
 	}
 	if !spec.IsID(job.Name) || len(job.Name) > spec.MaxNameBytes {
-		problems = append(problems, fmt.Errorf("--name %q: want up to %d letters, digits, ., - and _", job.Name, spec.MaxNameBytes))
+		problems = append(problems, failure.Invalid.Errorf("--name %q: want up to %d letters, digits, ., - and _", job.Name, spec.MaxNameBytes))
 	}
 	if s.grace < 0 || s.timeout < 0 {
-		problems = append(problems, errors.New("--kill-grace and --timeout can't be negative"))
+		problems = append(problems, failure.Invalid.Errorf("--kill-grace and --timeout can't be negative"))
 	}
 	return job, errors.Join(problems...)
 }
@@ -105,7 +106,7 @@ func (s *taskSpec) applySize(size *spec.Size) error {
 		}
 		v := amount(flag, text)
 		if 0 < v && v < reserved {
-			problems = append(problems, fmt.Errorf("%s %s is less than the reserved amount, %s", flag, text, shown))
+			problems = append(problems, failure.Invalid.Errorf("%s %s is less than the reserved amount, %s", flag, text, shown))
 		}
 		return v
 	}
@@ -117,10 +118,11 @@ func (s *taskSpec) applySize(size *spec.Size) error {
 		size.Scalars[resources.ExclusiveCores] = int64(s.cores)
 	}
 	if s.cores > 0 && s.cpus+s.cpuLimit != "" {
-		problems = append(problems, errors.New("--cores can't be combined with --cpus or --cpu-limit: the task gets all CPUs of its cores"))
+		problems = append(problems, failure.Invalid.Errorf("--cores can't be combined with --cpus or --cpu-limit: "+
+			"the task gets all CPUs of its cores"))
 	}
 	if files := s.devices.files(); s.image == "" && len(files) > 0 {
-		problems = append(problems, fmt.Errorf("--device %s can't be combined with --host-files: it needs an image", files[0]))
+		problems = append(problems, failure.Invalid.Errorf("--device %s can't be combined with --host-files: it needs an image", files[0]))
 	}
 	return errors.Join(append(problems, s.devices.addTo(size.Scalars))...)
 }
@@ -149,7 +151,7 @@ func (s *taskSpec) applySecrets(t *spec.Task) error {
 		// file name.
 		base := name[strings.LastIndexByte(name, '/')+1:]
 		if secrets.CheckName(base) != nil || !validTarget {
-			return fmt.Errorf("--secret %q: want NAME, NAME:/path/in/container or NAME=VARIABLE", flag)
+			return failure.Invalid.Errorf("--secret %q: want NAME, NAME:/path/in/container or NAME=VARIABLE", flag)
 		}
 		if isVariable {
 			t.Env = slices.DeleteFunc(t.Env, func(v spec.Variable) bool { return v.Name == variable })

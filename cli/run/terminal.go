@@ -1,8 +1,7 @@
 package run
 
 import (
-	"errors"
-
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/internal/attach"
 	"mezzo/cli/internal/cmdutil"
@@ -14,12 +13,12 @@ import (
 func (s *runSpec) checkTerminal(d cmdutil.Deps) error {
 	switch {
 	case !s.tty && s.interactive && s.detach:
-		return errors.New("--stdin can't be combined with --detach: nothing would read your stdin")
+		return failure.Invalid.Errorf("--stdin can't be combined with --detach: nothing would read your stdin")
 	case !s.tty: // no terminal to set up
 	case s.detach:
 		s.window = &spec.Terminal{Columns: 80, Rows: 24}
 	case d.Keyboard == nil:
-		return errors.New("--tty: this is not a terminal; leave --tty out")
+		return failure.Invalid.Errorf("--tty: this is not a terminal; leave --tty out")
 	default:
 		s.window = &spec.Terminal{}
 		s.window.Columns, s.window.Rows = d.Keyboard.Size()

@@ -4,7 +4,6 @@ package secret
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -14,6 +13,7 @@ import (
 
 	"mezzo/api/mesos/secrets"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/teams"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -70,7 +70,7 @@ newline. It can't be an argument, because all users of a machine can see argumen
 	})
 }
 
-var errEmpty = errors.New("the value is empty: write it to stdin, or use --file")
+var errEmpty = failure.Invalid.Errorf("the value is empty: write it to stdin, or use --file")
 
 // readSecret returns a value from a file, the terminal or stdin.
 func readSecret(d cmdutil.Deps, file string) ([]byte, error) {

@@ -67,7 +67,7 @@ func variablesCommand(d cmdutil.Deps, cmd *cobra.Command, run func(context.Conte
 		}
 		project := cmp.Or(load.Name, compose.ProjectName(ctx, load))
 		if project == "" {
-			return errors.New("found no Compose file here; name the project with -p")
+			return failure.Invalid.Errorf("found no Compose file here; name the project with -p")
 		}
 		if !*sameProject {
 			if err := origin.Confirm(ctx, d, op, load, project); err != nil {
@@ -92,9 +92,9 @@ func (v projectVariables) check(name string) error {
 	project, _, ok := spec.ParseVariableSecret(spec.VariableSecret(v.project, name))
 	switch {
 	case compose.ChoosesFiles(name):
-		return fmt.Errorf("%.130s chooses the project or its files, so the cluster can't store it", name)
+		return failure.Invalid.Errorf("%.130s chooses the project or its files, so the cluster can't store it", name)
 	case !ok || project != v.project:
-		return fmt.Errorf("project %.70q can't have a variable %.130q: use letters, digits and _", v.project, name)
+		return failure.Invalid.Errorf("project %.70q can't have a variable %.130q: use letters, digits and _", v.project, name)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (k kinds) isPlain(name, value string) bool {
 // checkLocal returns an error if the Compose file uses a variable to choose local files. Each `mezzo up` would refuse the stored value.
 func (k kinds) checkLocal(name string) error {
 	if e := k.exposures[name]; e.Local {
-		return fmt.Errorf("%s can choose files of this machine in %s, so the cluster can't store it; keep it in .env",
+		return failure.Invalid.Errorf("%s can choose files of this machine in %s, so the cluster can't store it; keep it in .env",
 			name, output.OneLine(e.Place))
 	}
 	return nil
@@ -216,10 +216,11 @@ such as image, ports or command, and it does not look like a password. --plain o
 		}
 		switch {
 		case isArgument && !*plain:
-			return fmt.Errorf("all users of a machine can see an argument; pass only %s, and type the value. "+
+			return failure.Invalid.Errorf("all users of a machine can see an argument; pass only %s, and type the value. "+
 				"If it is no secret, add --plain", name)
 		case value == "": // a pipeline's own variable is probably not set
-			return fmt.Errorf("the value is empty; if you mean that, run `echo %s= | mezzo variables import -` with the same flags", name)
+			return failure.Invalid.Errorf("the value is empty; if you mean that, run `echo %s= | mezzo variables import -` with the same flags",
+				name)
 		}
 		return v.store(ctx, map[string]variable{name: {value, *plain}}, []string{})
 	})
@@ -258,7 +259,7 @@ volumes or env_file, belongs to this machine, and is left out.`,
 			case err != nil:
 				problems = append(problems, err)
 			case place != "" && !plain:
-				problems = append(problems, fmt.Errorf("%s can't be a secret, because %s would show it; if it is none, "+
+				problems = append(problems, failure.Invalid.Errorf("%s can't be a secret, because %s would show it; if it is none, "+
 					"run `mezzo variables set --plain %[1]s` with the same flags, and otherwise remove it from that key", name, place))
 			default:
 				all[name] = variable{values[name], plain}
@@ -268,7 +269,7 @@ volumes or env_file, belongs to this machine, and is left out.`,
 			return fmt.Errorf("no variable was stored: %w", errors.Join(problems[:min(len(problems), 10)]...))
 		}
 		if len(all) == 0 {
-			return fmt.Errorf("%s has no variable to store", args[0])
+			return failure.Invalid.Errorf("%s has no variable to store", args[0])
 		}
 		return v.store(ctx, all, leftOut)
 	})

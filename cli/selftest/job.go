@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/internal/cmdutil"
@@ -33,6 +34,9 @@ const (
 type publicError string
 
 func (e publicError) Error() string { return string(e) }
+
+// FailureReason implements failure.Explained.
+func (publicError) FailureReason() failure.Reason { return failure.Failed }
 
 // job is a one-off job that runs the workload. It is attached, so the cluster kills it a minute after this process has died.
 type job struct {

@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/uploads"
@@ -96,7 +97,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 // measure runs the whole test. It returns both a report and an error if only the cleanup has failed.
 func (r *run) measure(ctx context.Context) (*report, error) {
 	if r.duration < minDuration || r.duration > maxDuration || len(r.agents) > maxMachines {
-		return nil, errors.New("want a --duration from 30s to 1h, and at most 16 agents")
+		return nil, failure.Invalid.Errorf("want a --duration from 30s to 1h, and at most 16 agents")
 	}
 	result := &report{}
 	probes, err := r.plan(ctx, result)
@@ -164,7 +165,7 @@ func (r *run) plan(ctx context.Context, result *report) (probes []*probe, err er
 	}
 	r.op.Progress("%s. The test reserves all free CPUs of these machines, so other tasks there may wait or get slower", work)
 	if r.d.Keyboard == nil {
-		return nil, errors.New("nothing was started; to load the cluster anyway, add --yes")
+		return nil, failure.Unconfirmed.Errorf("nothing was started; to load the cluster anyway, add --yes")
 	}
 	return probes, cmdutil.AskYes(ctx, r.d, "Load the cluster anyway?")
 }
@@ -211,12 +212,12 @@ func choose(all []views.Agent, named []string) (chosen []views.Agent, err error)
 	if len(named) > 0 {
 		chosen = slices.DeleteFunc(usable, func(a views.Agent) bool { return !slices.Contains(named, a.ID) })
 		if len(chosen) < len(named) {
-			return nil, errors.New("--agent: not each of these agents " + needs)
+			return nil, failure.Conflict.Errorf("%s", "--agent: not each of these agents "+needs)
 		}
 		return chosen, nil
 	}
 	if len(usable) == 0 {
-		return nil, errors.New("no agent " + needs)
+		return nil, failure.Conflict.Errorf("%s", "no agent "+needs)
 	}
 	slices.SortStableFunc(usable, func(a, b views.Agent) int { return cmp.Compare(a.Tasks, b.Tasks) })
 	for _, onlyNewSizes := range []bool{true, false} {

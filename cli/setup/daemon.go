@@ -13,6 +13,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/enroll"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/internal/atomicfile"
 	"mezzo/internal/flags"
 	"mezzo/internal/workformat"
@@ -62,7 +63,7 @@ func (r *run) loadDaemon(k authority.Kind, wanted bool, settings []string) (*dae
 	oldDir, oldAddr, hadIdentity := d.flag("work_dir"), Advertised(d.flags), d.machine != nil
 	for _, s := range settings {
 		if err := d.set(s); err != nil {
-			return nil, fmt.Errorf("--set %s.…: %w", k, err)
+			return nil, failure.Invalid.Errorf("--set %s.…: %w", k, err)
 		}
 	}
 	if err := r.parse(d); err != nil {

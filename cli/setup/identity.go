@@ -17,6 +17,7 @@ import (
 	"mezzo/access/enroll"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/internal/atomicfile"
 )
 
@@ -87,7 +88,7 @@ func (d *daemon) knows(t authority.Token) bool {
 }
 
 func (r *run) otherCluster(d *daemon, than string) error {
-	return fmt.Errorf("this machine's %s belongs to another cluster than %s does; nothing was changed. To leave that cluster, "+
+	return failure.Conflict.Errorf("this machine's %s belongs to another cluster than %s does; nothing was changed. To leave that cluster, "+
 		"end the machine's tasks, run `systemctl disable --now %s`, and move %s away. If the machine has only missed a "+
 		"rotation of the certificate authority, move %s away instead: %w",
 		d.kind, than, Unit(d.kind), d.flag("work_dir"), r.identityDir(d), errs.Conflict)

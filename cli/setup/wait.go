@@ -20,6 +20,7 @@ import (
 	"mezzo/access/socket"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/client"
 	"mezzo/internal/liveness"
 	"mezzo/internal/pause"
@@ -181,7 +182,7 @@ func (r *run) checkNotRevoked(ctx context.Context, d *daemon) error {
 	if d.kind == authority.Master {
 		dir = d.flag("work_dir") // its log has lost its vote too
 	}
-	return fmt.Errorf("the masters refuse this %s's certificate; "+
+	return failure.Unauthenticated.Errorf("the masters refuse this %s's certificate; "+
 		"`sudo mezzo admin authority` on a master shows whether it was revoked. To join "+
 		"with a new one, run `systemctl stop %s`, move %s away, and run this command again: %w", d.kind, Unit(d.kind), dir, errs.Conflict)
 }

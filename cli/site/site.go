@@ -4,7 +4,6 @@ package site
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -13,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/sites"
 	"mezzo/cli/internal/cmdutil"
@@ -115,7 +115,7 @@ mezzo does not renew your certificate, so run it again before the expiry.`,
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		u, files := sites.Upload{Name: args[0]}, args[1:]
 		if *remove && len(files) > 0 || !*remove && len(files) != 2 {
-			return errors.New("name either the two files CHAIN and KEY, or --remove")
+			return failure.Invalid.Errorf("name either the two files CHAIN and KEY, or --remove")
 		}
 		for i, into := range []*string{&u.Chain, &u.Key}[:len(files)] {
 			text, err := os.ReadFile(files[i])
@@ -123,7 +123,7 @@ mezzo does not renew your certificate, so run it again before the expiry.`,
 				return err
 			}
 			if len(text) == 0 { // An Upload without both would remove the certificate.
-				return fmt.Errorf("%s is empty; name a PEM file", files[i])
+				return failure.Invalid.Errorf("%s is empty; name a PEM file", files[i])
 			}
 			*into = string(text)
 		}

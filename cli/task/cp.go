@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
@@ -75,7 +76,7 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 		fromTask, source := SplitPath(args[0])
 		toTask, target := SplitPath(args[1])
 		if (fromTask == "") == (toTask == "") || source == "" || target == "" {
-			return errors.New("exactly one of SOURCE and TARGET must be TASK:PATH, as in `mezzo cp web:/etc/hosts .`")
+			return failure.Invalid.Errorf("exactly one of SOURCE and TARGET must be TASK:PATH, as in `mezzo cp web:/etc/hosts .`")
 		}
 		if _, err := os.Stat(source); toTask != "" && err != nil {
 			return fmt.Errorf("%s: %w", source, errors.Unwrap(err))
@@ -125,7 +126,7 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 			tool.grace = 10 * time.Second // An archive marks its end. Without that mark, the program removes the files.
 			options.BeforeEnd = func() error {
 				if lacksFiles() {
-					return errors.New("nothing was copied, because the copy would lack the skipped files; --skip-special leaves them out")
+					return failure.Failed.Errorf("nothing was copied, because the copy would lack the skipped files; --skip-special leaves them out")
 				}
 				return nil
 			}
@@ -137,7 +138,7 @@ func CpCommand(d cmdutil.Deps) *cobra.Command {
 			err = tool.run(ctx, func(stdout io.Reader, _ io.Writer) error { return unpack(stdout) })
 		}
 		if err == nil && lacksFiles() {
-			err = errors.New("nothing was copied, because the copy would lack the skipped files; " +
+			err = failure.Failed.Errorf("nothing was copied, because the copy would lack the skipped files; " +
 				"--skip-special leaves such files out, and --all-links copies all symlinks")
 		}
 		if err == nil {

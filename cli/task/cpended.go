@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/mezzo/web"
@@ -87,7 +88,8 @@ func lastEnded(ctx context.Context, op *cmdutil.Operator, s resolve.Selection) (
 	var id string
 	switch replicas := s.Replicas(true /* previous */); {
 	case s.Service.IsJob() && slices.ContainsFunc(replicas, func(r resolve.Replica) bool { return r.Slot != replicas[0].Slot }):
-		return "", fmt.Errorf("each replica of the job %s has its own files; name one, as in %s/%s:PATH", s, s.Project.Name, replicas[0].Label)
+		return "", failure.Invalid.Errorf("each replica of the job %s has its own files; name one, as in %s/%s:PATH",
+			s, s.Project.Name, replicas[0].Label)
 	case len(replicas) > 0:
 		id = slices.MaxFunc(replicas, func(a, b resolve.Replica) int { return a.Ended.Compare(b.Ended) }).ID
 	case s.Slot < 0: // The status of a service omits the replicas that were scaled away.
@@ -98,7 +100,7 @@ func lastEnded(ctx context.Context, op *cmdutil.Operator, s resolve.Selection) (
 		}
 		id = ended[0].ID
 	default:
-		return "", fmt.Errorf("%s has no replica %d now; `mezzo ps -a %[1]s` lists the IDs of its ended tasks", s, s.Slot)
+		return "", failure.NotFound.Errorf("%s has no replica %d now; `mezzo ps -a %[1]s` lists the IDs of its ended tasks", s, s.Slot)
 	}
 	op.Progress("%s does not run; copying from its task %s, which has ended", s, output.OneLine(id))
 	return views.FullID(s.Project.FrameworkID, id), nil
@@ -136,7 +138,8 @@ func copyFromSandbox(
 
 // notInSandbox returns the error for a source outside the sandbox of the ended task ref.
 func notInSandbox(ref, source string) error {
-	return fmt.Errorf("task %s has ended, so only its sandbox is left, and %s is not in it. Let the task write to $MESOS_SANDBOX or "+
+	return failure.NotFound.Errorf("task %s has ended, so only its sandbox is left, and %s is not in it. "+
+		"Let the task write to $MESOS_SANDBOX or "+
 		"to a volume; `mezzo cp %s:. DIR` copies the sandbox, and `mezzo volumes export` a volume", ref, source, output.ShellWord(ref))
 }
 

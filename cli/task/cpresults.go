@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -39,8 +40,8 @@ func collectArray(ctx context.Context, op *cmdutil.Operator, ref string, r resul
 	source := r.Path
 	var found bool
 	if r.Path, found = inSandbox(source, sandboxInImage); !found {
-		return fmt.Errorf("%s is not in the sandbox, which is all that an element leaves behind. Let the job write to $MESOS_SANDBOX, "+
-			"and name a path relative to that", source)
+		return failure.Invalid.Errorf("%s is not in the sandbox, which is all that an element leaves behind. "+
+			"Let the job write to $MESOS_SANDBOX, and name a path relative to that", source)
 	}
 	report, err := results.Collect(ctx, op, r)
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
@@ -74,7 +75,7 @@ func collectArray(ctx context.Context, op *cmdutil.Operator, ref string, r resul
 	if err != nil || all.Complete {
 		return err
 	}
-	return fmt.Errorf("the results of %s are missing:%s\nThen repeat this command, which fetches only the rest",
+	return failure.Failed.Errorf("the results of %s are missing:%s\nThen repeat this command, which fetches only the rest",
 		output.Counted(report.Elements-have, "element"), problems.String())
 }
 
@@ -129,7 +130,7 @@ func copyResults(
 	}
 	err := results.Download(ctx, op, job, name, links, unpack)
 	if err == nil && skipped() {
-		err = &results.MissingError{Cause: results.Special, Err: errors.New("the copy lacks the files that were skipped")}
+		err = &results.MissingError{Cause: results.Special, Err: failure.Failed.Errorf("the copy lacks the files that were skipped")}
 	}
 	missing, ok := errors.AsType[*results.MissingError](err)
 	if !ok || missing.Cause == results.Uncopied {

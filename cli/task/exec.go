@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"math"
 	"path"
 	"strconv"
@@ -18,6 +17,7 @@ import (
 	"mezzo/api/mesos/labels"
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/attach"
@@ -95,7 +95,7 @@ func ExecCommand(d cmdutil.Deps) *cobra.Command {
 			args = append(args[:1:1], args[2:]...)
 		}
 		if len(args) < 2 {
-			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: fmt.Errorf("missing COMMAND; usage: %s", cmd.UseLine())}
+			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: failure.Invalid.Errorf("missing COMMAND; usage: %s", cmd.UseLine())}
 		}
 		if index > 0 {
 			args[0] += "." + strconv.Itoa(index)
@@ -107,7 +107,7 @@ func ExecCommand(d cmdutil.Deps) *cobra.Command {
 			env = append(env, labels.ExecDetach+"=true")
 		}
 		if workdir != "" && !path.IsAbs(workdir) {
-			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: fmt.Errorf("--workdir %q: want an absolute path", workdir)}
+			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: failure.Invalid.Errorf("--workdir %q: want an absolute path", workdir)}
 		} else if workdir != "" {
 			env = append(env, labels.ExecWorkingDir+"="+workdir)
 		}
@@ -132,10 +132,7 @@ func ExecCommand(d cmdutil.Deps) *cobra.Command {
 		case err != nil:
 			return &cmdutil.ExitError{Code: cmdutil.CodeNotRun, Err: err}
 		}
-		if code != 0 {
-			return &cmdutil.ExitError{Code: code}
-		}
-		return nil
+		return cmdutil.ExitAs(code)
 	}
 	return cmd
 }
@@ -159,11 +156,11 @@ func runningTask(
 		return nil, nil, nil, err
 	case t.State == views.TaskStaging || t.State == views.TaskStarting:
 		doing := strings.TrimSuffix("still starting: "+output.OneLine(t.Message), ": ")
-		return nil, nil, nil, fmt.Errorf("task %s is %s; try again when `mezzo ps` shows it as RUNNING", t.ID, doing)
+		return nil, nil, nil, failure.Conflict.Errorf("task %s is %s; try again when `mezzo ps` shows it as RUNNING", t.ID, doing)
 	case !t.IsOnRegisteredAgent() || t.AgentView.Address == "":
 		return nil, nil, nil, t.AwayError()
 	case t.Container == "":
-		return nil, nil, nil, fmt.Errorf("task %s has no container yet: it is %s", t.ID, output.StateWord(t.State))
+		return nil, nil, nil, failure.Conflict.Errorf("task %s has no container yet: it is %s", t.ID, output.StateWord(t.State))
 	}
 	var container *v1.ContainerID
 	for part := range strings.SplitSeq(t.Container, ".") { // agents choose the IDs of tasks' containers, without dots
@@ -204,7 +201,7 @@ func (s *session) runAttached(ctx context.Context, d cmdutil.Deps, mode execMode
 	}
 	if mode.tty {
 		if d.Keyboard == nil {
-			return 0, errors.New("--tty: this is not a terminal; leave --tty out")
+			return 0, failure.Invalid.Errorf("--tty: this is not a terminal; leave --tty out")
 		}
 		columns, rows := d.Keyboard.Size()
 		size := &v1.TTYInfo_WindowSize{Columns: new(uint32(columns)), Rows: new(uint32(rows))}
@@ -230,7 +227,7 @@ func (s *session) runAttached(ctx context.Context, d cmdutil.Deps, mode execMode
 				return
 			}
 			if !forward || !started.Load() || s.agent.Signal(ctx, s.launch.GetContainerId(), int32(syscall.SIGINT)) != nil {
-				cancel(errors.New("interrupted"))
+				cancel(failure.Interrupted.Errorf("interrupted"))
 			}
 		}
 	}()
@@ -253,9 +250,9 @@ func execInTask(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref s
 	switch code := launchFailureCode(err); code {
 	case 0: // success, or another error, which is handled below
 	case cmdutil.CodeNotFound:
-		return 0, &cmdutil.ExitError{Code: code, Err: fmt.Errorf("%s: not found in task %s", c.GetValue(), ref)}
+		return 0, &cmdutil.ExitError{Code: code, Err: failure.Failed.Errorf("%s: not found in task %s", c.GetValue(), ref)}
 	default:
-		return 0, &cmdutil.ExitError{Code: code, Err: fmt.Errorf("%s: can't be executed in task %s: "+
+		return 0, &cmdutil.ExitError{Code: code, Err: failure.Failed.Errorf("%s: can't be executed in task %s: "+
 			"it is not a program, or the user may not execute it", c.GetValue(), ref)}
 	}
 	return exit, err

@@ -14,6 +14,7 @@ import (
 
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
@@ -51,14 +52,14 @@ func KillCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		if cmd.Flags().Changed("signal") {
 			if cmd.Flags().Changed("grace") {
-				return errors.New("--grace can't be combined with --signal")
+				return failure.Invalid.Errorf("--grace can't be combined with --signal")
 			}
 			return signalAll(ctx, d, op, o, args, signal)
 		}
 		var policy *v1.KillPolicy
 		if cmd.Flags().Changed("grace") {
 			if grace < 0 {
-				return fmt.Errorf("--grace %v: can't be negative", grace)
+				return failure.Invalid.Errorf("--grace %v: can't be negative", grace)
 			}
 			policy = killPolicy(grace)
 		}
@@ -113,18 +114,18 @@ func taskToKill(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, ref s
 	case launched && t.Name == ref && t.Framework == s.Project.FrameworkID:
 		return ref, l, nil
 	case s.Service == nil:
-		return "", nil, fmt.Errorf("%s is a project; `mezzo stop %s` stops it, and keeps its data", s, s)
+		return "", nil, failure.Invalid.Errorf("%s is a project; `mezzo stop %s` stops it, and keeps its data", s, s)
 	case s.Slot < 0 && !s.Service.IsJob():
-		return "", nil, fmt.Errorf("%s is a service; `mezzo stop %[1]s` stops it, and `mezzo restart %[1]s` replaces its tasks", s)
+		return "", nil, failure.Invalid.Errorf("%s is a service; `mezzo stop %[1]s` stops it, and `mezzo restart %[1]s` replaces its tasks", s)
 	}
 	switch live := s.Tasks(*s.Service, false /* ended */); len(live) {
 	case 0:
-		return "", nil, fmt.Errorf("%s has no task to kill; `mezzo describe %s` shows its tasks", ref, s)
+		return "", nil, failure.Conflict.Errorf("%s has no task to kill; `mezzo describe %s` shows its tasks", ref, s)
 	case 1:
 		l, err = resolve.LookUp(ctx, op, s.FullID(live[0]), false /* includeEnded */)
 		return s.FullID(live[0]), l, err
 	}
-	return "", nil, fmt.Errorf("%s has several tasks; name one of those that `mezzo describe %s` shows", ref, s)
+	return "", nil, failure.Invalid.Errorf("%s has several tasks; name one of those that `mezzo describe %s` shows", ref, s)
 }
 
 // endTask kills the task that l has found for ref, waits for it to terminate, and returns it in its final state. If detach
@@ -146,13 +147,14 @@ func endTask(
 			if ref == id || ref == waiting.Task.FullID() {
 				return endArray(ctx, op, waiting.Task, policy, detach)
 			}
-			return nil, fmt.Errorf("%s matches several tasks; name one as %s.INDEX, or end them all with `mezzo queue kill %[2]s`",
+			return nil, failure.Invalid.Errorf("%s matches several tasks; name one as %s.INDEX, or end them all with `mezzo queue kill %[2]s`",
 				output.ShellWord(ref), output.ShellWord(id))
 		}
 		return waiting.Task, resolve.KillOneOff(ctx, op, waiting.Task, policy)
 	case errors.As(err, &waiting):
 		return nil,
-			fmt.Errorf("%s has no task to kill yet; `mezzo scale` or `mezzo down %s` ends its wait", ref, output.OneLine(waiting.Task.Name))
+			failure.Conflict.Errorf("%s has no task to kill yet; `mezzo scale` or `mezzo down %s` ends its wait",
+				ref, output.OneLine(waiting.Task.Name))
 	case err != nil:
 		return nil, err
 	}

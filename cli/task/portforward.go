@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -61,7 +62,7 @@ func PortForwardCommand(d cmdutil.Deps) *cobra.Command {
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		ip, err := netip.ParseAddr(address)
 		if err != nil {
-			return fmt.Errorf("--address %q: want an IP address, such as 127.0.0.1", address)
+			return failure.Invalid.Errorf("--address %q: want an IP address, such as 127.0.0.1", address)
 		}
 		f := &portForwarder{d: d, op: op, ref: args[0], accepted: make(chan acceptedConn)}
 		var ports []forwardedPort
@@ -101,7 +102,7 @@ func parsePorts(arg string) (local, port uint16, err error) {
 	l, localErr := strconv.ParseUint("0"+first, 10, 16)
 	p, portErr := strconv.ParseUint(second, 10, 16)
 	if localErr != nil || portErr != nil || p == 0 {
-		return 0, 0, fmt.Errorf("%q is not a TCP port: want PORT, LOCAL:PORT or :PORT, such as 8080:80", arg)
+		return 0, 0, failure.Invalid.Errorf("%q is not a TCP port: want PORT, LOCAL:PORT or :PORT, such as 8080:80", arg)
 	}
 	return uint16(l), uint16(p), nil
 }
@@ -171,7 +172,7 @@ func (f *portForwarder) session(ctx context.Context) error {
 		return err
 	}
 	if f.task != nil && !succeeds(task, f.task) {
-		return fmt.Errorf("%s now means the unrelated task %s; run the command again to forward to that", f.ref, task.ID)
+		return failure.Conflict.Errorf("%s now means the unrelated task %s; run the command again to forward to that", f.ref, task.ID)
 	}
 	f.task = task
 	tool.setenv(tasktool.ForwardedPorts, strings.Join(f.ports, ","))

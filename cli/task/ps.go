@@ -3,7 +3,6 @@ package task
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"net/url"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
@@ -71,7 +71,7 @@ on stderr how many there are.`,
 	rows.Add(cmd, cmdutil.TaskRows)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
 		if follow && (sinceFlag != "" || o.Output == "wide") {
-			return errors.New("--watch can't be combined with --since or -o wide")
+			return failure.Invalid.Errorf("--watch can't be combined with --since or -o wide")
 		}
 		if quiet && !cmd.Flags().Changed("limit") { // A script that reads the IDs would not notice that some are missing.
 			_ = cmd.Flags().Set("limit", "0") // the value is valid
@@ -86,7 +86,7 @@ on stderr how many there are.`,
 			return err
 		}
 		if follow && len(scopes) > 1 {
-			return errors.New("--watch follows one service or project")
+			return failure.Invalid.Errorf("--watch follows one service or project")
 		}
 		selectScope(query, scopes[0])
 		if follow {

@@ -9,6 +9,7 @@ import (
 
 	"mezzo/api/errs"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
@@ -72,7 +73,7 @@ func tasksToSignal(ctx context.Context, d cmdutil.Deps, op *cmdutil.Operator, re
 		all = []string{t.FullID()}
 	}
 	if err == nil && len(all) == 0 {
-		err = fmt.Errorf("%s has no running task; `mezzo ps` lists the tasks", output.ShellWord(ref))
+		err = failure.Conflict.Errorf("%s has no running task; `mezzo ps` lists the tasks", output.ShellWord(ref))
 	}
 	return all, err
 }

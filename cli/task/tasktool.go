@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -51,7 +51,7 @@ func (t toolRun) setenv(name, value string) {
 }
 
 // errToolEnded is what the streams of the program return after it has ended.
-var errToolEnded = errors.New("the connection to the task has ended")
+var errToolEnded = failure.Unavailable.Errorf("the connection to the task has ended")
 
 // run starts the program, and calls talk with its streams. The program's input ends when talk succeeds. If talk fails or ctx ends,
 // the program is killed after t.grace.
@@ -103,8 +103,8 @@ func (t toolRun) outcome(code int, stderr *lastBytes) (err error) {
 	for line := range strings.Lines(string(stderr.text)) {
 		lines = append(lines, output.OneLine(line))
 	}
-	if code == 1 && len(lines) > 0 {
-		lines, err = lines[:len(lines)-1], errors.New("in the task: "+lines[len(lines)-1])
+	if reason := tasktool.ReasonOf(code); reason != "" && len(lines) > 0 {
+		lines, err = lines[:len(lines)-1], reason.Errorf("in the task: %s", lines[len(lines)-1])
 	} else if code != 0 {
 		err = fmt.Errorf("%w with exit code %d: the task has ended, or has too little memory or too few processes left", errToolEnded, code)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -50,7 +51,7 @@ func TopCommand(d cmdutil.Deps) *cobra.Command {
 	rows.Add(cmd, cmdutil.TaskRows)
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, _ []string) error {
 		if interval < 100*time.Millisecond {
-			return fmt.Errorf("--interval %v: want at least 100ms", interval)
+			return failure.Invalid.Errorf("--interval %v: want at least 100ms", interval)
 		}
 		team, err := cmdutil.TeamToList(ctx, op, o, all)
 		if err != nil {

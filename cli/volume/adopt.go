@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/cli/builder"
@@ -113,7 +114,7 @@ type volumeCopy struct {
 func findEngine(env func(string) string) (engine.Engine, error) {
 	program, err := builder.Find(env)
 	if err != nil || filepath.Base(program.Path) == "buildah" {
-		return "", errors.New("found no docker or podman; `mezzo volumes import AGENT VOLUME DIRECTORY` copies one directory")
+		return "", failure.Unsupported.Errorf("found no docker or podman; `mezzo volumes import AGENT VOLUME DIRECTORY` copies one directory")
 	}
 	return engine.Engine(program.Path), nil
 }
@@ -139,11 +140,11 @@ func findCopies(
 	case err != nil:
 		return "", nil, err
 	case len(containers) == 0:
-		return "", nil, fmt.Errorf("%s has no container of project %s; name another project with -p, "+
+		return "", nil, failure.NotFound.Errorf("%s has no container of project %s; name another project with -p, "+
 			"or after `docker compose down`, run `docker compose create`", string(docker), file.Project.Name)
 	case running >= 0 && !mayRun:
-		return "", nil, fmt.Errorf("container %s still runs, so a copy of its data could be damaged; run `docker compose stop` first",
-			output.OneLine(containers[running].Name))
+		return "", nil, failure.Conflict.Errorf("container %s still runs, so a copy of its data could be damaged; "+
+			"run `docker compose stop` first", output.OneLine(containers[running].Name))
 	}
 	copies, omitted := planCopies(&file.Project, containers)
 	for _, text := range omitted {
@@ -223,7 +224,7 @@ func withoutExisting(ctx context.Context, op *cmdutil.Operator, copies []volumeC
 		return exists
 	})
 	if len(existing) > 0 && !skip {
-		return nil, fmt.Errorf("nothing was copied, because the cluster has %s already. If that is from a trial, "+
+		return nil, failure.Exists.Errorf("nothing was copied, because the cluster has %s already. If that is from a trial, "+
 			"`mezzo down` and `mezzo volumes rm VOLUME` delete its data; --skip-existing keeps it", output.Abridged(existing, 5))
 	} else if len(existing) > 0 {
 		op.Progress("not copied: %s, which the cluster has already", output.Abridged(existing, 5))

@@ -77,7 +77,8 @@ func showCurrentName(err error, stored, current string) error {
 	if stored == current {
 		return err
 	}
-	return errors.New(strings.ReplaceAll(errs.Text(err), fmt.Sprintf("volume %q", stored), fmt.Sprintf("volume %q", current)))
+	return failure.Of(err).Errorf("%s",
+		strings.ReplaceAll(errs.Text(err), fmt.Sprintf("volume %q", stored), fmt.Sprintf("volume %q", current)))
 }
 
 func exportVolumeCommand(d cmdutil.Deps) *cobra.Command {
@@ -114,7 +115,7 @@ The volume of a project needs no AGENT.`,
 					size, err = io.Copy(io.Discard, content)
 				}
 				if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-					return errors.New("the connection to the agent broke: try again")
+					return failure.Unavailable.Errorf("the connection to the agent broke: try again")
 				}
 				return err
 			})
@@ -168,7 +169,7 @@ func volumeToExport(
 				"no project of your team has a volume %q; for others, name the agent that `mezzo volumes` shows", name)
 		}
 		if owned[0].Lost {
-			return nil, v, fmt.Errorf("volume %s is on %s, which is away", name, owned[0].Host)
+			return nil, v, failure.Unavailable.Errorf("volume %s is on %s, which is away", name, owned[0].Host)
 		}
 		for _, one := range owned {
 			found = append(found, backup.Volume{Name: resolve.StoredName(one), Role: one.Team, Principal: teams.Principal(one.Team)})
@@ -187,7 +188,7 @@ func volumeToExport(
 	case len(found) == 0:
 		return nil, v, failure.NotFound.Errorf("the agent has no such volume %q: `mezzo volumes` lists them", name)
 	case len(found) > 1:
-		return nil, v, fmt.Errorf("%d volumes are named %q: choose one with --team, --login, --role or --kind", len(found), name)
+		return nil, v, failure.Invalid.Errorf("%d volumes are named %q: choose one with --team, --login, --role or --kind", len(found), name)
 	}
 	return a, found[0], nil
 }
@@ -314,7 +315,7 @@ The kind says what will use the volume:
 		case kindDocker:
 			err = to.docker(ctx)
 		default:
-			err = fmt.Errorf("--kind %q: want %s, %s or %s", f.kind, kindProject, kindPersistent, kindDocker)
+			err = failure.Invalid.Errorf("--kind %q: want %s, %s or %s", f.kind, kindProject, kindPersistent, kindDocker)
 		}
 		if err := explain(err); err != nil {
 			return err

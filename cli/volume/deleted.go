@@ -150,7 +150,7 @@ VOLUME stands for all deleted copies with that name. In a terminal, the command 
 	detach := cmd.Flags().BoolP("detach", "d", false, "return at once instead of waiting for the agents")
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, _ *cmdutil.Options, args []string) error {
 		if *all == (len(args) > 0) {
-			return errors.New("name the deleted volumes, or use --all; `mezzo volumes` lists them")
+			return failure.Invalid.Errorf("name the deleted volumes, or use --all; `mezzo volumes` lists them")
 		}
 		list, err := ownVolumes(ctx, op, cmp.Or(strings.Join(args, " "), "the volumes"))
 		if err != nil {

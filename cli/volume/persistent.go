@@ -12,6 +12,7 @@ import (
 	"mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/agent"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
@@ -39,7 +40,7 @@ func persistentToRemove(
 	ctx context.Context, op *cmdutil.Operator, a *views.Agent, ref *agent.Call_RemoveVolume, kind string,
 ) (*views.Volume, error) {
 	if kind != "" && kind != kindDocker && kind != kindPersistent {
-		return nil, fmt.Errorf("--kind %q: want %s or %s", kind, kindPersistent, kindDocker)
+		return nil, failure.Invalid.Errorf("--kind %q: want %s or %s", kind, kindPersistent, kindDocker)
 	}
 	named, err := persistentOn(ctx, op, a)
 	if err != nil {
@@ -50,7 +51,7 @@ func persistentToRemove(
 		return nil, nil
 	}
 	if len(named) == 0 {
-		return nil, fmt.Errorf("the agent has no persistent volume %q: `mezzo volumes` lists them", ref.GetName())
+		return nil, failure.NotFound.Errorf("the agent has no persistent volume %q: `mezzo volumes` lists them", ref.GetName())
 	}
 	if kind == "" {
 		resp, err := op.AgentClient(a).Call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
@@ -59,7 +60,8 @@ func persistentToRemove(
 		}
 		for _, v := range resp.GetGetVolumes().GetVolumes() {
 			if v.GetName() == ref.GetName() && v.GetRole() == ref.GetRole() {
-				return nil, fmt.Errorf("two kinds of volumes are named %q: add --kind=%s or --kind=%s", v.GetName(), kindPersistent, kindDocker)
+				return nil, failure.Invalid.Errorf("two kinds of volumes are named %q: add --kind=%s or --kind=%s",
+					v.GetName(), kindPersistent, kindDocker)
 			}
 		}
 	}
@@ -68,14 +70,14 @@ func persistentToRemove(
 			return &v, nil
 		}
 	}
-	return nil, fmt.Errorf("volume %q belongs to %s: add --login=%s --role=%s to remove it",
+	return nil, failure.Conflict.Errorf("volume %q belongs to %s: add --login=%s --role=%s to remove it",
 		ref.GetName(), teams.Describe(named[0].Principal), named[0].Principal, named[0].Role)
 }
 
 // destroyPersistent destroys a persistent volume, and frees its disk if an import has reserved that.
 func destroyPersistent(ctx context.Context, op *cmdutil.Operator, v *views.Volume) error {
 	if v.State == views.VolumeInUse {
-		return fmt.Errorf("volume %q is in use: `mezzo volumes` shows the task", v.Name)
+		return failure.Conflict.Errorf("volume %q is in use: `mezzo volumes` shows the task", v.Name)
 	}
 	id, resource := &v1.AgentID{Value: &v.Agent}, &v1.Resource{}
 	if err := mesosjson.Unmarshal(v.Resource, resource); err != nil {

@@ -35,18 +35,18 @@ func (f *policyFlags) change(old *spec.SnapshotPolicy) (p spec.SnapshotPolicy, e
 	}
 	if f.set.Changed("every") {
 		if p.Every, err = compose.ParseInterval(f.every); err != nil {
-			return p, fmt.Errorf("--every: %w", err)
+			return p, failure.Invalid.Errorf("--every: %w", err)
 		}
 	}
 	if f.set.Changed("max-pause") {
 		if p.MaxPause, err = compose.ParseInterval(f.maxPause); err != nil {
-			return p, fmt.Errorf("--max-pause: %w", err)
+			return p, failure.Invalid.Errorf("--max-pause: %w", err)
 		}
 	}
 	if f.set.Changed("keep") {
 		p.Keep = f.keep
 		if _, err := spec.ParseKeep(f.keep); err != nil {
-			return p, fmt.Errorf("--%w", err)
+			return p, failure.Invalid.Errorf("--%w", err)
 		}
 	}
 	if f.set.Changed("failover") {
@@ -110,7 +110,7 @@ that have one; mo stands for months. docs/guides/snapshots.md has the details.`,
 
 func checkVolumesOrAll(all bool, names []string) error {
 	if all == (len(names) > 0) {
-		return errors.New("name some volumes, or else add --all; `mezzo volumes` lists them")
+		return failure.Invalid.Errorf("name some volumes, or else add --all; `mezzo volumes` lists them")
 	}
 	return nil
 }

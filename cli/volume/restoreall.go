@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -59,7 +60,7 @@ func (r transferRun) restoreAll(ctx context.Context, req services.TransferReques
 	}
 	var problems []error
 	for _, warning := range catalogue.Warnings {
-		problems = append(problems, errors.New(output.OneLine(warning)))
+		problems = append(problems, failure.Unavailable.Errorf("%s", output.OneLine(warning)))
 	}
 	result, covered := &services.Transfers{Transfers: []services.Transfer{}}, map[string]bool{}
 	for _, v := range catalogue.Volumes {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -106,10 +105,10 @@ func requestSnapshots(
 		}
 		at := slices.IndexFunc(v.Requests, isOurs)
 		if at < 0 {
-			return nil, services.SnapshotRequest{}, fmt.Errorf("the result is no longer known; see `mezzo volumes snapshots %s`", name)
+			return nil, services.SnapshotRequest{}, failure.Uncertain.Errorf("the result is no longer known; see `mezzo volumes snapshots %s`", name)
 		}
 		if r := v.Requests[at]; r.Ended && r.Error != "" {
-			return v, r, errors.New(output.OneLine(r.Error))
+			return v, r, failure.Failed.Errorf("%s", output.OneLine(r.Error))
 		} else if r.Ended {
 			return v, r, nil
 		}
@@ -306,7 +305,7 @@ A volume with a schedule gets a new snapshot at once if it has none left.`,
 	return requestCommand(d, cmd, func(volume, ids []string) (services.SnapshotCommand, error) {
 		command := services.SnapshotCommand{Verb: services.RemoveSnapshots, Volumes: volume, Snapshots: ids, All: *all, Force: *force}
 		if *all == (len(ids) > 0) {
-			return command, fmt.Errorf("name some snapshots, or else add --all; `mezzo volumes snapshots %s` lists them", volume[0])
+			return command, failure.Invalid.Errorf("name some snapshots, or else add --all; `mezzo volumes snapshots %s` lists them", volume[0])
 		}
 		return command, nil
 	})
@@ -341,7 +340,7 @@ The volumes need not exist. Use it in a new cluster that has the key of a lost o
 			op.Progress("`mezzo volumes restore --all` brings back all removed volumes, and `mezzo up --keep-data` those of one project")
 		}
 		if err == nil && len(catalogue.Warnings) > 0 {
-			return errors.New("some snapshots may be missing from this list; see the warnings")
+			return failure.Unavailable.Errorf("some snapshots may be missing from this list; see the warnings")
 		}
 		return err
 	})

@@ -3,7 +3,6 @@ package volume
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -95,7 +95,7 @@ that has some and does not exist. Use that in a new cluster that has the key of 
 	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) (err error) {
 		if *all == (len(args) > 0) {
-			return errors.New("name one volume, or else add --all; `mezzo volumes snapshots` lists them")
+			return failure.Invalid.Errorf("name one volume, or else add --all; `mezzo volumes snapshots` lists them")
 		}
 		if req.Agent, err = targetOf(ctx, op, req.Agent); err != nil {
 			return err

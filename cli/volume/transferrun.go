@@ -50,7 +50,7 @@ func (r transferRun) run(ctx context.Context, req services.TransferRequest, ques
 	switch {
 	case question == "" || r.yes:
 	case r.d.Keyboard == nil:
-		return fmt.Errorf("nothing has changed: %q needs an answer; add --yes", question)
+		return failure.Unconfirmed.Errorf("nothing has changed: %q needs an answer; add --yes", question)
 	default:
 		if err := cmdutil.AskYes(ctx, r.d, question); err != nil {
 			return err
@@ -271,7 +271,7 @@ func (r transferRun) update(ctx context.Context, team string, all []services.Tra
 		}
 		at := slices.IndexFunc(found.Transfers, func(other services.Transfer) bool { return other.ID == t.ID })
 		if at < 0 {
-			return fmt.Errorf("the masters no longer know the %s of %s; `mezzo volumes` shows where it is", t.Kind, volumeNames(t))
+			return failure.Uncertain.Errorf("the masters no longer know the %s of %s; `mezzo volumes` shows where it is", t.Kind, volumeNames(t))
 		}
 		all[i] = found.Transfers[at]
 	}
@@ -287,7 +287,7 @@ func (r transferRun) finish(result *services.Transfers) error {
 		case services.Aborted, services.Impossible:
 			staysAtSource := t.Phase == services.Aborted && t.Committed.IsZero() && t.From != "" && t.FromID != t.ToID
 			kept := output.OrEmpty(staysAtSource, "; it stays on "+t.From)
-			problems = append(problems, fmt.Errorf("can't %s %s: %s", t.Kind, names, output.OneLine(t.Message+kept)))
+			problems = append(problems, failure.Failed.Errorf("can't %s %s: %s", t.Kind, names, output.OneLine(t.Message+kept)))
 		case services.Done:
 			verb := map[services.TransferKind]string{services.Move: "moved %s to %s", services.Restore: "restored %s on %s",
 				services.Recover: "recovered %s on %s", services.Return: "returned %s to its old copy on %s"}[t.Kind]

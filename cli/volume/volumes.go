@@ -172,7 +172,7 @@ func askAgentsForVolumes(
 	answers, problems := make([]*agent.Response, len(agents)), make([]error, len(agents))
 	cmdutil.InParallel(len(agents), func(i int) {
 		if !agents[i].IsConnected() {
-			problems[i] = errors.New("it does not answer the leader")
+			problems[i] = failure.Unavailable.Errorf("it does not answer the leader")
 			return
 		}
 		answers[i], problems[i] = op.AgentClient(&agents[i]).Call(ctx, &agent.Call{Type: agent.Call_GET_VOLUMES.Enum()})
@@ -368,11 +368,12 @@ func removeByName(ctx context.Context, op *cmdutil.Operator, name string, how Re
 	case len(found) > 1:
 		return resolve.NoTeamError(name)
 	case len(copies) > 0 && copies[0].Kind == services.Unclaimed:
-		return fmt.Errorf("%s is an unclaimed copy; `mezzo volumes rm %s %[1]s` deletes it permanently", name, output.ShellWord(copies[0].Host))
+		return failure.Conflict.Errorf("%s is an unclaimed copy; `mezzo volumes rm %s %[1]s` deletes it permanently",
+			name, output.ShellWord(copies[0].Host))
 	case len(copies) > 0:
 		return removeCopy(ctx, op, copies[0], "", how.Force)
 	case slices.ContainsFunc(deletedCopies(list), func(old services.OldCopy) bool { return isCopyOf(old, name) }):
-		return fmt.Errorf("volume %s is deleted already; `mezzo volumes purge %[1]s` frees its disk space", name)
+		return failure.Conflict.Errorf("volume %s is deleted already; `mezzo volumes purge %[1]s` frees its disk space", name)
 	}
 	return failure.NotFound.Errorf("your team has no volume %q; for other volumes, name the agent first. `mezzo volumes` lists all", name)
 }

@@ -4,13 +4,13 @@ package webhook
 import (
 	"bufio"
 	"context"
-	"errors"
 	"io"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/webhooks"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
@@ -49,7 +49,7 @@ as Healthchecks then alerts you when the whole cluster is dead.`,
 		Example: addExample,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 { // The usual error would quote an argument.
-				return errors.New("expecting one address; give the webhook's name with --name")
+				return failure.Invalid.Errorf("expecting one address; give the webhook's name with --name")
 			}
 			return nil
 		},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/client/mesoshttp"
 )
 
@@ -40,6 +41,14 @@ func (e *NotFoundError) Error() string {
 }
 
 func (e *NotFoundError) Unwrap() error { return mesoshttp.ErrDisconnected }
+
+// FailureReason tells masters that are all out of reach from masters without a leader.
+func (e *NotFoundError) FailureReason() failure.Reason {
+	if e.Up == 0 && len(e.Asked) > 0 {
+		return failure.NoMaster
+	}
+	return failure.NoLeader
+}
 
 // MastersUp returns, for example, "2 of 3 masters up". Up must not be 0.
 func (e *NotFoundError) MastersUp() string {

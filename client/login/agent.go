@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/mezzo/failure"
 	"mezzo/internal/httpcall"
 	"mezzo/internal/liveness"
 )
@@ -102,9 +103,9 @@ func (s *session) requestToken(ctx context.Context, master string, to agentTarge
 	// The refusal is not wrapped, because the caller would take it for that of the agent.
 	switch e, refused := errors.AsType[*httpcall.Error](err); {
 	case refused && e.Status == http.StatusUnauthorized:
-		err = fmt.Errorf("master %s: %s: run `%s`", master, withoutHint(e.Message), s.RenewCommand())
+		err = failure.Unauthenticated.Errorf("master %s: %s: run `%s`", master, withoutHint(e.Message), s.RenewCommand())
 	case refused:
-		err = fmt.Errorf("master %s: %s", master, e.Error())
+		err = failure.Of(e).Errorf("master %s: %s", master, e.Error())
 	}
 	return answer, err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/internal/liveness"
 )
 
@@ -36,7 +37,7 @@ func (p Provider) SignIn(ctx context.Context, show func(page, code string)) (str
 	client := oauth2.Config{ClientID: p.ClientID, Scopes: p.Scopes, Endpoint: discovered.Endpoint()}
 	client.Endpoint.AuthStyle = oauth2.AuthStyleInParams // a public client has no secret
 	if client.Endpoint.DeviceAuthURL == "" {
-		return "", errors.New("the provider has no device flow: get an ID token in another way, and use --id-token")
+		return "", failure.Unsupported.Errorf("the provider has no device flow: get an ID token in another way, and use --id-token")
 	}
 	device, err := client.DeviceAuth(ctx)
 	if err != nil {
@@ -45,14 +46,14 @@ func (p Provider) SignIn(ctx context.Context, show func(page, code string)) (str
 	show(cmp.Or(device.VerificationURIComplete, device.VerificationURI), device.UserCode)
 	tokens, err := client.DeviceAccessToken(ctx, device)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return "", errors.New("nobody signed in before the code expired: try again")
+		return "", failure.Unauthenticated.Errorf("nobody signed in before the code expired: try again")
 	}
 	if err != nil {
 		return "", err
 	}
 	idToken, _ := tokens.Extra("id_token").(string)
 	if idToken == "" {
-		return "", errors.New("the provider sent no ID token: the masters' --oidc_scopes must include openid")
+		return "", failure.Unauthenticated.Errorf("the provider sent no ID token: the masters' --oidc_scopes must include openid")
 	}
 	return idToken, nil
 }

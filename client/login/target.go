@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 )
 
 // Target is the cluster that the user has named for a command. The zero Target is the current context.
@@ -59,3 +60,6 @@ func (e *RequiredError) Error() string { return fmt.Sprintf("%s: run `%s`", e.Wh
 
 // Unwrap returns errs.Invalid, because a retry does not help.
 func (e *RequiredError) Unwrap() error { return errs.Invalid }
+
+// FailureReason implements failure.Explained.
+func (*RequiredError) FailureReason() failure.Reason { return failure.Unauthenticated }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/wire/preface"
 	"mezzo/internal/liveness"
 )
@@ -83,7 +84,7 @@ func (t trust) dialer(certificates []tls.Certificate) func(ctx context.Context, 
 	return func(ctx context.Context, _, address string) (net.Conn, error) {
 		config := &tls.Config{Certificates: certificates, VerifyConnection: func(s tls.ConnectionState) error {
 			_, err := t.verify(address, s.PeerCertificates)
-			return err
+			return failure.Unauthenticated.Wrap(err)
 		}}
 		if len(t.cluster) > 0 && len(certificates) == 0 {
 			config.NextProtos = preface.ClusterProtocols()

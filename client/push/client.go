@@ -19,6 +19,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/internal/bundle"
 	"mezzo/internal/httpcall"
@@ -131,7 +132,7 @@ func (l leader) explain(ctx context.Context, err error) error {
 		if e.Status == http.StatusInternalServerError {
 			e.Class = errs.Unavailable
 		}
-		return fmt.Errorf("%s: %w", e.Message, e.Unwrap())
+		return failure.Of(e).Errorf("%s: %w", e.Message, e.Unwrap())
 	}
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)

@@ -16,6 +16,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/internal/bundle"
 	"mezzo/internal/httpcall"
@@ -152,7 +153,7 @@ func (l leader) sendBlob(ctx context.Context, name string, b blob, m *meter) err
 		return nil
 	}
 	if len(a.location) == 0 || a.location[0] != '/' {
-		return fmt.Errorf("the program at %s is not a master: %w", l.addr, errs.Invalid)
+		return failure.NoMaster.Errorf("the program at %s is not a master: %w", l.addr, errs.Invalid)
 	}
 	r, w := io.Pipe()
 	defer r.Close()

@@ -11,6 +11,7 @@ import (
 
 	"mezzo/api/mesos/codec"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/web"
 	"mezzo/client"
 	"mezzo/internal/httpcall"
@@ -20,9 +21,10 @@ import (
 
 // The errors of a command that has started, and whose outcome is unknown.
 var (
-	ErrCommandLost = errors.New("the agent has killed the command, because the agent has restarted, has not heard from this client, " +
+	ErrCommandLost = failure.Failed.Errorf("the agent has killed the command, because the agent has restarted, " +
+		"has not heard from this client, " +
 		"or your login has ended; its input or output is incomplete")
-	ErrExitLost = errors.New("the agent lost the command's exit status, because the task, its shim or containerd has ended; " +
+	ErrExitLost = failure.Uncertain.Errorf("the agent lost the command's exit status, because the task, its shim or containerd has ended; " +
 		"its input or output may be incomplete")
 )
 
@@ -88,14 +90,14 @@ func (s *Stream) limitOutages(giveUp func(error)) (stop func()) {
 		case err == nil:
 			stop()
 		case status == http.StatusUnauthorized || status == http.StatusForbidden:
-			giveUp(errors.New("your login has ended, so the agent kills the command"))
+			giveUp(failure.Unauthenticated.Errorf("your login has ended, so the agent kills the command"))
 		case outage == nil:
 			patience := taskstream.PatienceAfter(err)
 			outage = time.AfterFunc(patience, func() {
 				select {
 				case <-s.pipe.Received(): // only the writers are slow
 				default:
-					giveUp(fmt.Errorf("the agent can't be reached for %v, so it kills the command", patience))
+					giveUp(failure.Unavailable.Errorf("the agent can't be reached for %v, so it kills the command", patience))
 				}
 			})
 		}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/web"
 	"mezzo/client"
 	"mezzo/internal/httpcall"
@@ -310,7 +311,7 @@ func (l *Log) open(ctx context.Context, query url.Values) (io.ReadCloser, error)
 		err error
 	}
 	if l.Agent == "" {
-		return nil, errors.New("the master does not know the address of the agent")
+		return nil, failure.Unavailable.Errorf("the master does not know the address of the agent")
 	}
 	answers, addr := make(chan answer), l.Agent
 	waiting, done := context.WithCancel(ctx)

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/web"
 	"mezzo/client"
 	"mezzo/internal/httpcall"
@@ -26,7 +27,7 @@ import (
 const maxUnreadOutput = 8 << 20
 
 // ErrStreamLost means that the agent no longer has the rest of a task's output.
-var ErrStreamLost = fmt.Errorf("the agent no longer has the task's stream: it has not heard from this client for %v, "+
+var ErrStreamLost = failure.Unavailable.Errorf("the agent no longer has the task's stream: it has not heard from this client for %v, "+
 	"or the task's shim or machine has failed", taskstream.Patience)
 
 // NewStreamKey returns the secret for Stream.Key, and its digest for the task's spec.Stream.
@@ -156,7 +157,7 @@ func (s *Stream) report(ctx context.Context, err error) {
 func (s *Stream) connect(ctx context.Context) (conn io.ReadWriteCloser, err error) {
 	addr := s.Agent
 	if addr == "" {
-		return nil, errors.New("the master does not know the address of the agent")
+		return nil, failure.Unavailable.Errorf("the master does not know the address of the agent")
 	}
 	attempt, abort := context.WithCancelCause(ctx)
 	defer abort(nil)

@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mezzo/backup"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli"
 	"mezzo/cli/cluster"
 	"mezzo/cmd/internal/program"
@@ -23,8 +23,8 @@ var version = "unknown"
 func main() { os.Exit(run(os.Args[1:], program.Connect())) }
 
 func run(args []string, d cli.Deps) int {
-	return program.Run(args, d.Stderr, func(project cli.ProjectFlags) *cobra.Command {
-		d.Project = project
+	return program.Run(args, d.Stderr, func(project cli.ProjectFlags, stderr io.Writer) *cobra.Command {
+		d.Project, d.Stderr = project, stderr
 		d = program.WithLogins(d, nil /* findSocket */)
 		top := linuxOnly("master", "agent", "local", "init", "join", "token", "config", "doctor")
 		admin := append(linuxOnly("replog", "state"), cluster.BackupCommand(d, refuseRestore))
@@ -50,6 +50,6 @@ func refuseRestore(context.Context, cluster.RestoreOptions, func() (io.ReadClose
 }
 
 func needsLinux(command string) error {
-	return fmt.Errorf("`mezzo %s` needs Linux: run it on a machine of the cluster, or in a Linux VM. "+
+	return failure.Unsupported.Errorf("`mezzo %s` needs Linux: run it on a machine of the cluster, or in a Linux VM. "+
 		"To use a cluster from this Mac, run `mezzo login`", command)
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"path/filepath"
 
@@ -11,6 +10,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/api/errs"
 	api "mezzo/api/mezzo/backup"
+	"mezzo/api/mezzo/failure"
 	"mezzo/backup"
 	"mezzo/cli/cluster"
 	"mezzo/internal/liveness"
@@ -59,8 +59,8 @@ func restoreBackup(ctx context.Context, o cluster.RestoreOptions, open func() (i
 			return addr, nil
 		})
 		if running != "" {
-			return fmt.Errorf("a master of this backup still answers at %s: if it has its log, follow docs/operation/replog.md, which loses less; "+
-				"otherwise stop it; for a rehearsal that no agent will reach, add --force: %w", running, errs.Conflict)
+			return failure.Conflict.Errorf("a master of this backup still answers at %s: if it has its log, follow docs/operation/replog.md, "+
+				"which loses less; otherwise stop it; for a rehearsal that no agent will reach, add --force: %w", running, errs.Conflict)
 		}
 		return ctx.Err()
 	})

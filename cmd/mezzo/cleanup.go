@@ -21,6 +21,7 @@ import (
 	"mezzo/agent"
 	"mezzo/agent/workdir"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/setup"
 	"mezzo/containerizer/apparmor"
 	"mezzo/containerizer/daemon"
@@ -182,7 +183,7 @@ func (c *cleanup) run(ctx context.Context, p process, steps []cleanupStep, asJSO
 	}
 	var err error
 	if len(failed) > 0 {
-		err = fmt.Errorf("these steps have failed: %s. Repeat the command, or reboot the machine", strings.Join(failed, ", "))
+		err = failure.Failed.Errorf("these steps have failed: %s. Repeat the command, or reboot the machine", strings.Join(failed, ", "))
 	}
 	if asJSON {
 		return cmp.Or(err, printJSON(p.stdout, results))

@@ -16,6 +16,7 @@ import (
 	"mezzo/access/guard"
 	"mezzo/agent"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli"
 	"mezzo/cli/project"
 	"mezzo/cli/setup"
@@ -259,7 +260,7 @@ func configShowCommand(p process) *cobra.Command {
 		}
 		set, err := o.load(p, authority.Kind(args[0]))
 		if err != nil {
-			return errors.New(errorText(err))
+			return failure.Invalid.Errorf("%s", errorText(err))
 		}
 		rows := []configValue{}
 		values := set.Values()

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -17,6 +16,7 @@ import (
 	"mezzo/access/authority"
 	"mezzo/access/channel"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/wire/routes"
 	"mezzo/cli"
 	"mezzo/cli/masterlog"
@@ -90,7 +90,7 @@ func joinCommand(p process) *cobra.Command {
 			"  ssh h1 sudo mezzo token master -q | sudo mezzo join h1 --token-file -",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return fmt.Errorf("name the masters, as in `mezzo join h1:5050,h2:5050 --token …`: "+
+				return failure.Invalid.Errorf("name the masters, as in `mezzo join h1:5050,h2:5050 --token …`: "+
 					"`sudo mezzo token` on a master prints the whole command: %w", errs.Invalid)
 			}
 			return nil
@@ -138,18 +138,18 @@ func readToken(p process, text, file string) (authority.Token, error) {
 		if file != "-" {
 			f, err := os.Open(file)
 			if err != nil {
-				return authority.Token{}, fmt.Errorf("--token-file: %w", err)
+				return authority.Token{}, failure.Invalid.Errorf("--token-file: %w", err)
 			}
 			defer f.Close()
 			in = f
 		}
 		b, err := io.ReadAll(io.LimitReader(in, maxTokenBytes))
 		if err != nil {
-			return authority.Token{}, fmt.Errorf("--token-file: %w", err)
+			return authority.Token{}, failure.Invalid.Errorf("--token-file: %w", err)
 		}
 		t, err := authority.ParseToken(string(b))
 		if err != nil {
-			err = fmt.Errorf("--token-file must have only the token, as `sudo mezzo token -q` on a master prints it: %w", errs.Invalid)
+			err = failure.Invalid.Errorf("--token-file must have only the token, as `sudo mezzo token -q` on a master prints it: %w", errs.Invalid)
 		}
 		return t, err
 	}
@@ -178,23 +178,23 @@ func (o *setupOptions) run(
 	}
 	lock, err := dirlock.Take(setupLockDir)
 	if err != nil {
-		return result, fmt.Errorf("another `mezzo init` or `mezzo join` may be running: %w", err)
+		return result, failure.Conflict.Errorf("another `mezzo init` or `mezzo join` may be running: %w", err)
 	}
 	defer lock.Close()
-	ctx, stop := context.WithTimeoutCause(ctx, o.timeout, fmt.Errorf("gave up after %s (--timeout)", o.timeout))
+	ctx, stop := context.WithTimeoutCause(ctx, o.timeout, failure.Timeout.Errorf("gave up after %s (--timeout)", o.timeout))
 	defer stop()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
 		select {
 		case <-p.interrupts:
-			cancel(errors.New("interrupted"))
+			cancel(failure.Interrupted.Errorf("interrupted"))
 		case <-ctx.Done():
 		}
 	}()
 	result, err = call(ctx, newSetupMachine(p))
 	if err != nil {
-		err = errors.New(errorText(err))
+		err = &cli.RewordedError{Text: errorText(err), Cause: err}
 	}
 	switch {
 	case o.output == "json":

@@ -44,6 +44,7 @@ func logRoutes(e *ensemble.Ensemble, credentials []grpc.DialOption, f *servicesF
 		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
 		defer cancel()
 		if err := l.ChangeMembership(ctx, add+remove, add != ""); err != nil {
+			httpserve.Explain(w, err)
 			httpserve.Refuse(w, http.StatusConflict, "%s", errs.Text(err))
 			return
 		}

@@ -74,8 +74,8 @@ func run(p process) int {
 	case "mesos-local":
 		return newLocal(p, "mesos-local").main(p.args[1:])
 	}
-	return program.Run(p.args[1:], p.stderr, func(project cli.ProjectFlags) *cobra.Command {
-		p.project = project
+	return program.Run(p.args[1:], p.stderr, func(project cli.ProjectFlags, stderr io.Writer) *cobra.Command {
+		p.project, p.stderr = project, stderr
 		return rootCommand(p)
 	})
 }

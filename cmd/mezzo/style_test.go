@@ -26,9 +26,7 @@ var borrowedFlags = []string{
 }
 
 // withoutJSON are the commands that print no result, only a confirmation or a file.
-var withoutJSON = []string{
-	"login", "logout", "context use", "context rename", "context rm", "context ca", "team use", "token", "admin prepare-shutdown",
-}
+var withoutJSON = []string{"context ca", "token", "admin prepare-shutdown"}
 
 // walkCommands calls visit for each command below c, with a name such as "roles quota set".
 func walkCommands(c *cobra.Command, visit func(name string, c *cobra.Command)) {

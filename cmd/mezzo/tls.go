@@ -26,6 +26,7 @@ import (
 	"mezzo/agent"
 	"mezzo/agent/advertise"
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli"
 	"mezzo/cli/cluster"
 	"mezzo/cli/setup"
@@ -306,8 +307,8 @@ func joinLine(kind, masters, token string) string {
 func joinToken(dir string, kind authority.Kind, ttl time.Duration) (string, error) {
 	m, err := enroll.Open(context.Background(), enroll.Config{Dir: identityDir(dir, authority.Master), Log: slog.New(slog.DiscardHandler)})
 	if errors.Is(err, errs.NotFound) || errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("%s has no certificate authority: run this with sudo on a master, and name its --work-dir if that differs. "+
-			"An unsecured cluster needs no token: %w", dir, errs.NotFound)
+		return "", failure.Invalid.Errorf("%s has no certificate authority: run this with sudo on a master, "+
+			"and name its --work-dir if that differs. An unsecured cluster needs no token: %w", dir, errs.NotFound)
 	}
 	if errors.Is(err, os.ErrPermission) {
 		return "", fmt.Errorf("only root can read the join tokens: use sudo: %w", errs.Invalid)

@@ -13,6 +13,7 @@ import (
 
 	"mezzo/access/token"
 	"mezzo/api/limits/ledger"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/api/mezzo/web"
@@ -125,7 +126,7 @@ func streamInput(w http.ResponseWriter, r *http.Request) (interrupt func()) {
 // responseHeaders are passed from the agent.
 var responseHeaders = []string{
 	"Content-Length", "Content-Range", "Accept-Ranges", "Message-Content-Type", "Mezzo-File", "Retry-After", "Allow",
-	"Upgrade", "Sec-Websocket-Accept", reasons.Header,
+	"Upgrade", "Sec-Websocket-Accept", reasons.Header, failure.Header,
 }
 
 // dataTypes are the types of content that a browser neither renders as a page nor runs.

@@ -40,8 +40,8 @@ const (
 )
 
 // Environment keeps the program small, because it counts against the task's limits. It also overrides the task's own
-// settings for Go.
-var Environment = []string{"GOMAXPROCS=1", "GOGC=25", "GOMEMLIMIT=off", "GODEBUG="}
+// settings for Go, and asks for the exit codes of ReasonOf.
+var Environment = []string{"GOMAXPROCS=1", "GOGC=25", "GOMEMLIMIT=off", "GODEBUG=", preciseCodes + "=1"}
 
 // Main runs the program with the arguments after its name, and returns the exit code.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
@@ -75,7 +75,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, errs.Text(err))
-		return 1
+		return exitCode(err)
 	}
 	return 0
 }

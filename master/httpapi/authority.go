@@ -15,6 +15,7 @@ import (
 	"mezzo/api/mesos/codec"
 	"mezzo/api/mesos/v1/master"
 	"mezzo/api/mezzo/audit"
+	"mezzo/api/mezzo/failure"
 	"mezzo/internal/httpserve"
 	"mezzo/master/core"
 )
@@ -56,7 +57,8 @@ func (h *operatorAPI) changeAuthority(
 	httpserve.Respond(w, r, out.ContentType(), body)
 }
 
-var errNoAuthority = fmt.Errorf("there is no certificate authority: this master runs without certificates: %w", errs.Invalid)
+var errNoAuthority = failure.Unsupported.Errorf("there is no certificate authority: this master runs without certificates: %w",
+	errs.Invalid)
 
 func rotateAuthority(ctx context.Context, registrar *enroll.Registrar, call *master.Call) (*master.Response, error) {
 	return nil, registrar.Rotate(ctx, call.GetRotateAuthority().GetNotice().AsDuration(), call.GetRotateAuthority().GetSkipSilent())

@@ -16,7 +16,6 @@ import (
 	"mezzo/api/limits/bounds"
 	"mezzo/api/limits/intake"
 	"mezzo/api/mesos/codec"
-	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/refusal"
 	"mezzo/internal/httpserve"
 )
@@ -33,12 +32,12 @@ const (
 
 // Fail writes an error response for err, with the HTTP status of err's class.
 func Fail(w http.ResponseWriter, err error) {
+	httpserve.Explain(w, err)
 	if isOwnLimit(err) {
 		w.Header().Set("Retry-After", "1")
 		httpserve.Refuse(w, http.StatusTooManyRequests, "%s", errs.Text(err))
 		return
 	}
-	httpserve.SetReason(w, reasons.Of(err))
 	dialect := refusal.MesosMaster
 	if httpserve.IsOwn(w) {
 		dialect = refusal.Own

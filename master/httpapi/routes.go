@@ -13,6 +13,7 @@ import (
 	"mezzo/api/limits/intake"
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mezzo/discovery"
+	"mezzo/api/mezzo/failure"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/tenantfs/files"
 	"mezzo/master/core"
@@ -183,6 +184,7 @@ func (s *Server) redirect(w http.ResponseWriter, _ *http.Request) {
 		leader = s.deps.Election.Leader()
 	}
 	if leader == "" {
+		w.Header().Set(failure.Header, string(failure.NoLeader))
 		httpserve.Refuse(w, http.StatusServiceUnavailable, "no master leads at this moment")
 		return
 	}
@@ -257,6 +259,7 @@ func (s *Server) redirectIfFollower(w http.ResponseWriter, r *http.Request) bool
 	// loads the registry. Don't redirect the client back here.
 	if leader == "" || leader == s.cfg.Advertised {
 		w.Header().Set("Retry-After", "1")
+		w.Header().Set(failure.Header, string(failure.NoLeader))
 		httpserve.Refuse(w, http.StatusServiceUnavailable, "no master leads at this moment; try again in a second")
 		return true
 	}

@@ -7,6 +7,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 )
 
 // Whitelist is the set of hosts whose agents are offered. A nil Whitelist allows all hosts.
@@ -19,7 +20,7 @@ func (w Whitelist) Allows(hostname string) bool { return w == nil || w[hostname]
 // reactivate and drain all other agents, even those that are recovered or unreachable.
 func (r *Roster) CheckExists(id ids.AgentID) error {
 	if state := r.Get(id).State; state == Unknown || state == Away || state == Gone {
-		return fmt.Errorf("agent %.300q is not registered: %w", id, errs.Invalid)
+		return failure.NotFound.Errorf("agent %.300q is not registered: %w", id, errs.Invalid)
 	}
 	return nil
 }

@@ -169,6 +169,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if status == http.StatusForbidden {
 		s.deps.Guard.AuditRefusal(r, errs.Text(err))
 	}
+	httpserve.Explain(w, err)
 	httpserve.RefuseWith(w, status, tenant.RefusalOf(err))
 }
 

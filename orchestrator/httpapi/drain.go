@@ -17,6 +17,7 @@ import (
 	"mezzo/api/limits/intake"
 	"mezzo/api/mesos/resources"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/orchestrator/cluster"
@@ -38,7 +39,7 @@ func (h *handler) serveDrain(w http.ResponseWriter, r *http.Request) (any, error
 		isIt := func(a *master.Response_GetAgents_Agent) bool { return a.GetAgentInfo().GetId().GetValue() == id }
 		i := slices.IndexFunc(drain.Cluster.GetAgents(), isIt)
 		if i < 0 {
-			return nil, fmt.Errorf("agent %.100q is not registered; `mezzo agents` lists them: %w", id, errs.Invalid)
+			return nil, failure.NotFound.Errorf("agent %.100q is not registered; `mezzo agents` lists them: %w", id, errs.Invalid)
 		}
 		machines = append(machines, drain.Cluster.GetAgents()[i].GetAgentInfo().GetHostname())
 	}

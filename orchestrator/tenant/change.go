@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/secrets"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/uploads"
@@ -156,7 +157,7 @@ func (t *tenant) submit(ctx context.Context, c access.Caller, s *api.Submission,
 func narrow(s *api.Submission, found *problems) {
 	for _, name := range s.Only {
 		if s.Project.Service(name) == nil {
-			found.add("", fmt.Errorf("only: the project has no service %.70q: %w", name, errs.Invalid))
+			found.add("", failure.NotFound.Errorf("only: the project has no service %.70q: %w", name, errs.Invalid))
 		}
 	}
 	var applied []spec.Service
@@ -275,7 +276,7 @@ func (t *tenant) reviewSecret(
 		}
 	}
 	if !(*vault)[name] {
-		return fmt.Errorf("there is no secret %.200q in team %s; store it with `mezzo secret put`: %w", name, t.team, errs.Invalid)
+		return failure.NotFound.Errorf("there is no secret %.200q in team %s; store it with `mezzo secret put`: %w", name, t.team, errs.Invalid)
 	}
 	return nil
 }

@@ -2,13 +2,13 @@ package tenant
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
 	"mezzo/access"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/secrets"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
@@ -40,8 +40,8 @@ func (set *Set) CheckUnused(ctx context.Context, c access.Caller, team string, k
 	if !set.deps.Guard.Policy().Allows(c, access.OnTeam(access.ViewServices, team)) {
 		users = []string{"services that you may not see"}
 	}
-	return fmt.Errorf("%.500s could start no new tasks without it; change or remove each of these first, wait, or add --force: %w",
-		strings.Join(users, ", "), errs.Exists)
+	return failure.Conflict.Errorf("%.500s could start no new tasks without it; change or remove each of these first, wait, "+
+		"or add --force: %w", strings.Join(users, ", "), errs.Exists)
 }
 
 // describeUser names a version that is in use. current is the spec that its service has now, or nil.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/wire/features"
 	"mezzo/internal/sorted"
 	"mezzo/internal/supervise"
@@ -217,3 +218,6 @@ func (e *uncertainError) Error() string {
 }
 
 func (e *uncertainError) Unwrap() []error { return []error{errNotSaved, errs.Unavailable} }
+
+// FailureReason implements failure.Explained.
+func (*uncertainError) FailureReason() failure.Reason { return failure.Uncertain }

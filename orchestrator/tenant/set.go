@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/sites"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/uploads"
@@ -268,7 +269,7 @@ func (set *Set) findOrStart(team string, first *request) (*tenant, error) {
 		return existing, nil
 	}
 	if len(set.tenants) >= teams.Max { // without certificates, every name is a team
-		return nil, fmt.Errorf("at most %d teams can have services or volumes; use one of those: %w", teams.Max, errs.Conflict)
+		return nil, failure.Exhausted.Errorf("at most %d teams can have services or volumes; use one of those: %w", teams.Max, errs.Conflict)
 	}
 	set.start(team, first)
 	return nil, nil

@@ -14,6 +14,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/limits/intake"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/volumes"
@@ -291,7 +292,8 @@ func (set *Set) scanAll(ctx context.Context, c access.Caller, team, host string,
 	case r == nil:
 		return answer, fmt.Errorf("these masters can't store keys for snapshots; give them a --work_dir: %w", errs.Unsupported)
 	case len(stores) == 0:
-		return answer, fmt.Errorf("no agent %.100sis registered; `mezzo agents` lists them: %w", strings.TrimLeft(host+" ", " "), errs.Conflict)
+		return answer, failure.NotFound.Errorf("no agent %.100sis registered; `mezzo agents` lists them: %w",
+			strings.TrimLeft(host+" ", " "), errs.Conflict)
 	}
 	bucket := volumes.Store{S3: r.Bucket()}
 	asksBucket := bucket.S3 != "" && host == ""

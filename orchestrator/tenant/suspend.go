@@ -13,6 +13,7 @@ import (
 	"mezzo/api/mesos/ids"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/sites"
 	"mezzo/api/wire/features"
@@ -50,6 +51,9 @@ func (e *suspendedError) Error() string {
 }
 
 func (e *suspendedError) Unwrap() error { return errs.Unavailable }
+
+// FailureReason implements failure.Explained.
+func (*suspendedError) FailureReason() failure.Reason { return failure.Conflict }
 
 // suspends reports whether the scheduler of a team must not run.
 func (c Config) suspends(team string) bool { return slices.Contains(c.Suspended, team) }

@@ -11,6 +11,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/mesos/secrets"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/teams"
@@ -34,7 +35,8 @@ func (set *Set) joinVariables(c access.Caller, team string, tasks ...*spec.Task)
 		value, err := set.deps.Master.Secret(principal, secret)
 		if errors.Is(err, errs.NotFound) {
 			project, name, _ := spec.ParseVariableSecret(secret)
-			return nil, fmt.Errorf("project %s has no variable %s; store it with `mezzo variables set`: %w", project, name, errs.Invalid)
+			return nil, failure.NotFound.Errorf("project %s has no variable %s; store it with `mezzo variables set`: %w",
+				project, name, errs.Invalid)
 		}
 		known[secret] = value
 		return value, err

@@ -12,6 +12,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/errs"
 	"mezzo/api/mesos/v1/agent"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/volumes"
@@ -72,7 +73,7 @@ func (set *Set) useVolume(ctx context.Context, c access.Caller, command api.Comm
 		if err := set.withAgents(ctx, command.Team, (*tenant).checkReconnected); err != nil {
 			return plan, err
 		}
-		return plan, fmt.Errorf("agent %.100q is not registered; `mezzo agents` lists them: %w", command.Agent, errs.Invalid)
+		return plan, failure.NotFound.Errorf("agent %.100q is not registered; `mezzo agents` lists them: %w", command.Agent, errs.Invalid)
 	}
 	if err != nil {
 		return plan, err

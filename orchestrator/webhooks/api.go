@@ -17,6 +17,7 @@ import (
 	"mezzo/api/limits/bounds"
 	"mezzo/api/limits/intake"
 	"mezzo/api/mezzo/audit"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/webhooks"
 	"mezzo/internal/httpserve"
 	"mezzo/internal/liveness"
@@ -128,7 +129,8 @@ func (t *term) serveAddition(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if t.deps.SealKey == nil {
-		return fmt.Errorf("this cluster has no key that encrypts a webhook's address; restart its masters with --tls: %w", errs.Conflict)
+		return failure.Unsupported.Errorf("this cluster has no key that encrypts a webhook's address; restart its masters with --tls: %w",
+			errs.Conflict)
 	}
 	shown, err := t.team(name).add(r.Context(), &a)
 	if err != nil {
@@ -177,8 +179,8 @@ func (t *team) add(ctx context.Context, a *api.Addition) (shown api.Webhook, err
 	if err := t.admitTest(ctx); err != nil {
 		return shown, err
 	}
-	if failure := t.send(ctx, a.Address, new(h.Test())); failure != "" {
-		return shown, fmt.Errorf("the test has failed, so nothing was added: %s: %w", failure, errs.Invalid)
+	if why := t.send(ctx, a.Address, new(h.Test())); why != "" {
+		return shown, failure.Failed.Errorf("the test has failed, so nothing was added: %s: %w", why, errs.Invalid)
 	}
 	defer t.watch()
 	warning := t.warn(ctx, a.Address)
@@ -282,8 +284,8 @@ func (t *term) serveSelection(w http.ResponseWriter, r *http.Request, path strin
 		if err := one.admitTest(r.Context()); err != nil {
 			return err
 		}
-		if failure := one.deliver(test); failure != "" {
-			return fmt.Errorf("the test has failed: %s: %w", failure, errs.Invalid)
+		if why := one.deliver(test); why != "" {
+			return failure.Failed.Errorf("the test has failed: %s: %w", why, errs.Invalid)
 		}
 	}
 	return t.respondWithList(w, r, name)

@@ -12,6 +12,7 @@ import (
 	"mezzo/api/errs"
 	"mezzo/api/limits/ledger"
 	"mezzo/api/mesos/ids"
+	"mezzo/api/mezzo/failure"
 	"mezzo/containerizer"
 	"mezzo/internal/lanes"
 )
@@ -160,7 +161,7 @@ func (ss *Sessions) Detach(ctx context.Context, s *Session) error {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	if ss.detached[s.account] >= maxDetached {
-		return fmt.Errorf("you have %d detached commands on this agent; wait until one has ended: %w", maxDetached, errs.Conflict)
+		return failure.Exhausted.Errorf("you have %d detached commands on this agent; wait until one has ended: %w", maxDetached, errs.Conflict)
 	}
 	ss.detached[s.account]++
 	s.first.Close()

@@ -34,13 +34,12 @@ const (
 // The other reasons.
 const (
 	Unauthenticated Reason = "unauthenticated" // the caller has no valid login
-	Untrusted       Reason = "untrusted"       // the server's certificate is not that of the cluster
 	NoMaster        Reason = "no_master"       // no master answers
 	NoLeader        Reason = "no_leader"       // a master answers, but none leads
 	Uncertain       Reason = "uncertain"       // the answer to a change got lost, so the change may have been made
 	Unconfirmed     Reason = "unconfirmed"     // the command needs the user's consent
 	Failed          Reason = "failed"          // the work has run and failed, such as a job, a release or a check
-	Differs         Reason = "differs"         // --exit-code has found changes
+	Timeout         Reason = "timeout"         // the command has stopped waiting, but the work may go on
 	Interrupted     Reason = "interrupted"     // a signal has ended the command
 	Unknown         Reason = "unknown"         // the error has no class
 )
@@ -53,7 +52,7 @@ var classes = []struct {
 	{Invalid, errs.Invalid}, {Forbidden, errs.Forbidden}, {NotFound, errs.NotFound}, {Exists, errs.Exists}, {Conflict, errs.Conflict},
 	{Exhausted, errs.Exhausted}, {Unavailable, errs.Unavailable}, {Unsupported, errs.Unsupported}, {Corrupt, errs.Corrupt},
 	{Unauthenticated, errs.Forbidden}, {NoMaster, errs.Unavailable}, {NoLeader, errs.Unavailable},
-	{Untrusted, nil}, {Uncertain, nil}, {Unconfirmed, nil}, {Failed, nil}, {Differs, nil}, {Interrupted, nil}, {Unknown, nil},
+	{Uncertain, nil}, {Unconfirmed, nil}, {Failed, nil}, {Timeout, nil}, {Interrupted, nil}, {Unknown, nil},
 }
 
 // All returns all reasons.
@@ -104,7 +103,8 @@ func find(err error) Reason {
 // Errorf is fmt.Errorf for an error with the reason r.
 func (r Reason) Errorf(format string, args ...any) error { return r.Wrap(fmt.Errorf(format, args...)) }
 
-// Wrap returns an error with the text of err, and with the reason r and its class. It returns nil for nil.
+// Wrap returns an error with the text of err and the reason r, or nil for nil. An err without a class also gets the class of r. Any
+// other keeps its own, and so its HTTP status: Exists.Wrap refines an errs.Invalid, but the answer stays 400.
 func (r Reason) Wrap(err error) error {
 	if err == nil {
 		return nil
@@ -132,7 +132,7 @@ func (e *explained) FailureReason() Reason { return e.reason }
 func (e *explained) Is(target error) bool {
 	for _, c := range classes {
 		if c.reason == e.reason {
-			return target == c.class
+			return target == c.class && find(e.error) == ""
 		}
 	}
 	return false

@@ -50,4 +50,7 @@ func TestWrap(t *testing.T) {
 	if !errors.Is(err, errs.Unavailable) || errors.Is(err, errs.Invalid) {
 		t.Errorf("%q should have exactly the class errs.Unavailable", Of(err))
 	}
+	if err := Exhausted.Wrap(errs.Invalid); !errors.Is(err, errs.Invalid) || errors.Is(err, errs.Exhausted) {
+		t.Error("a reason has changed the class of an error that had one")
+	}
 }

@@ -5,9 +5,9 @@
 package machines
 
 import (
-	"fmt"
 	"slices"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 )
@@ -77,20 +77,21 @@ func (p *Plan) CheckDead() error {
 			advice += ". To remove only its agent, add --keep-master"
 		}
 	}
-	return fmt.Errorf("%s is not dead: its %s answers at %s. %s", p.Removal.Machine, kind, p.Daemons[i].Address, advice)
+	return failure.Conflict.Errorf("%s is not dead: its %s answers at %s. %s", p.Removal.Machine, kind, p.Daemons[i].Address, advice)
 }
 
 // CheckSnapshots returns an error if the machine has the only copy of some snapshots, or if that is unknown.
 func (p *Plan) CheckSnapshots() error {
 	if len(p.Removal.Snapshots) == 0 && len(p.UnknownTeams) > 0 {
-		return fmt.Errorf("%s may have the only copy of some snapshots: %s. Try again, or add --lose-snapshots",
+		return failure.Unconfirmed.Errorf("%s may have the only copy of some snapshots: %s. Try again, or add --lose-snapshots",
 			p.Removal.Machine, services.Unknown{UnknownTeams: p.UnknownTeams}.Describe())
 	}
 	if len(p.Removal.Snapshots) == 0 {
 		return nil
 	}
 	v := &p.Removal.Snapshots[0]
-	return fmt.Errorf("%s has the only copy of some snapshots, such as those of volume %s of team %s. To keep them, start it and run "+
+	return failure.Unconfirmed.Errorf("%s has the only copy of some snapshots, such as those of volume %s of team %s. To keep them, "+
+		"start it and run "+
 		"`mezzo drain %[1]s`, which moves them. If it is permanently lost, add --lose-snapshots", p.Removal.Machine, v.Name, v.Team)
 }
 
@@ -98,11 +99,11 @@ func (p *Plan) CheckSnapshots() error {
 func (p *Plan) CheckResults() error {
 	switch r := &p.Removal; {
 	case len(r.Results) > 0:
-		return fmt.Errorf("%s has the only copy of some results, such as those of %s. To keep them, start it, and let their owners fetch them "+
-			"with `mezzo cp`. To give them up, add --lose-results", r.Machine, r.Results[0].Describe())
+		return failure.Unconfirmed.Errorf("%s has the only copy of some results, such as those of %s. To keep them, start it, "+
+			"and let their owners fetch them with `mezzo cp`. To give them up, add --lose-results", r.Machine, r.Results[0].Describe())
 	case p.ResultsUnknown:
-		return fmt.Errorf("%s may have the only copy of some results, because a team does not answer. Try again, or add --lose-results",
-			r.Machine)
+		return failure.Unconfirmed.Errorf("%s may have the only copy of some results, because a team does not answer. Try again, "+
+			"or add --lose-results", r.Machine)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 )
 
 // Confirm gets the user's consent to something that is probably a mistake. Call it before anything has changed, and only if the user
@@ -17,7 +18,7 @@ import (
 // At a terminal, Confirm prints the problem and asks the question. Without a terminal it fails, and names the flag.
 func Confirm(ctx context.Context, d Deps, problem, question, flag string) error {
 	if d.Keyboard == nil {
-		return fmt.Errorf("nothing has changed: %s; to go on, add %s", problem, flag)
+		return failure.Unconfirmed.Errorf("nothing has changed: %s; to go on, add %s", problem, flag)
 	}
 	fmt.Fprintf(d.Stderr, "mezzo: %s\n", problem)
 	return AskYes(ctx, d, question)
@@ -46,7 +47,7 @@ func ask(ctx context.Context, d Deps, prompt string, words []string) (int, error
 		if i := slices.Index(words, line); i >= 0 {
 			return i, nil
 		}
-		return 0, errors.New("nothing has changed")
+		return 0, failure.Unconfirmed.Errorf("nothing has changed")
 	}
 }
 
@@ -97,7 +98,7 @@ func readHidden(in io.ByteReader) (string, error) {
 		case err != nil:
 			return "", fmt.Errorf("read the secret: %w", err)
 		case key == keyInterrupt || key == keyEOF:
-			return "", &ExitError{Code: CodeInterrupted}
+			return "", ExitAs(CodeInterrupted)
 		case key == '\r' || key == '\n':
 			return string(line), nil
 		case key == keyBackspace || key == keyDelete:

@@ -2,10 +2,10 @@ package cmdutil
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/output"
 )
 
@@ -23,7 +23,7 @@ func (c *Cluster) IsNamed() bool { return c.flags != ClusterFlags{} }
 func (c *Cluster) Select(d Deps) ([]string, error) {
 	_, zooKeeper, err := c.flags.WithEnv(d.Env).connect(d)
 	if zooKeeper {
-		return nil, errors.New("--master: this command needs the masters' own addresses, not those of ZooKeeper")
+		return nil, failure.Invalid.Errorf("--master: this command needs the masters' own addresses, not those of ZooKeeper")
 	}
 	if err != nil {
 		return nil, err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/client/login"
 	"mezzo/internal/spell"
 )
@@ -65,6 +65,19 @@ type Keyboard interface {
 type ExitError struct {
 	Code int
 	Err  error
+	// Reason is what -o json reports if Err is nil. It is empty if the exit code is an answer and not an error, as for --exit-code.
+	Reason failure.Reason
+}
+
+// ExitAs returns the error with which a command passes on the exit code of a task, or nil for 0.
+func ExitAs(code int) error {
+	switch code {
+	case 0:
+		return nil
+	case CodeInterrupted:
+		return &ExitError{Code: code, Reason: failure.Interrupted}
+	}
+	return &ExitError{Code: code, Reason: failure.Failed}
 }
 
 func (e *ExitError) Error() string {
@@ -127,9 +140,9 @@ func ArgCount(hint string, minArgs, maxArgs int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		switch {
 		case len(args) < minArgs:
-			return fmt.Errorf("missing %s; usage: %s", hint, c.UseLine())
+			return failure.Invalid.Errorf("missing %s; usage: %s", hint, c.UseLine())
 		case len(args) > maxArgs:
-			return cmp.Or(HabitError(c, args[0]), fmt.Errorf("unexpected argument %q; usage: %s", args[maxArgs], c.UseLine()))
+			return cmp.Or(HabitError(c, args[0]), failure.Invalid.Errorf("unexpected argument %q; usage: %s", args[maxArgs], c.UseLine()))
 		}
 		return nil
 	}
@@ -152,9 +165,9 @@ func NoArgs(c *cobra.Command, args []string) error {
 		verbs = append(verbs, v.Name())
 	}
 	if guess := spell.Closest(args[0], verbs); guess != "" {
-		return fmt.Errorf("no command `%s %s`; did you mean `%[1]s %[3]s`?", c.CommandPath(), args[0], guess)
+		return failure.Invalid.Errorf("no command `%s %s`; did you mean `%[1]s %[3]s`?", c.CommandPath(), args[0], guess)
 	}
-	return fmt.Errorf("no command `%s %s`; available commands are %s: see `%s --help`",
+	return failure.Invalid.Errorf("no command `%s %s`; available commands are %s: see `%s --help`",
 		c.CommandPath(), args[0], strings.Join(verbs, ", "), c.CommandPath())
 }
 
@@ -173,7 +186,7 @@ func (o *Options) JSON() bool { return o.Output == "json" }
 // Check returns an error if the command lacks the chosen output format.
 func (o *Options) Check() error {
 	if !slices.Contains(o.formats(), o.Output) {
-		return fmt.Errorf("--output %q: want %s", o.Output, strings.Join(o.formats(), " or "))
+		return failure.Invalid.Errorf("--output %q: want %s", o.Output, strings.Join(o.formats(), " or "))
 	}
 	return nil
 }
@@ -240,13 +253,13 @@ func Interruptibly(ctx context.Context, d Deps, run func(context.Context) error)
 	err := run(ctx)
 	cancel(nil)
 	if <-interrupted {
-		return &ExitError{Code: CodeInterrupted}
+		return ExitAs(CodeInterrupted)
 	}
 	return err
 }
 
 // ErrInterrupted is the cause with which an interrupt cancels a command's context.
-var ErrInterrupted = errors.New("interrupted")
+var ErrInterrupted = failure.Interrupted.Errorf("interrupted")
 
 // Exit codes, as shells and other container tools use them.
 const (

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/compose"
 	"mezzo/cli/internal/output"
 )
@@ -58,7 +59,7 @@ func ReportCheck(d Deps, r *compose.Result, detail Detail, asJSON bool) error {
 	}
 	files := strings.Join(r.Files, ", ")
 	if refused > 0 {
-		return fmt.Errorf("%s: %s to fix; nothing has changed", files, output.Counted(refused, "problem"))
+		return failure.Invalid.Errorf("%s: %s to fix; nothing has changed", files, output.Counted(refused, "problem"))
 	}
 	if asJSON {
 		return nil

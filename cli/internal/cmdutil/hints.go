@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/internal/sorted"
 	"mezzo/internal/spell"
 )
@@ -197,7 +198,9 @@ func AcceptFlags(c *cobra.Command, names ...string) {
 }
 
 // FlagError returns the error for a flag that was not understood, with advice.
-func FlagError(c *cobra.Command, err error) error {
+func FlagError(c *cobra.Command, err error) error { return failure.Invalid.Wrap(adviseOnFlag(c, err)) }
+
+func adviseOnFlag(c *cobra.Command, err error) error {
 	// After a wrong subcommand, the flags are those of another command. Report the subcommand.
 	if before := c.Flags().Args(); c.HasSubCommands() && len(before) > 0 {
 		if wrong := cmp.Or(c.ValidateArgs(before), HabitError(c, before[0])); wrong != nil {

@@ -2,7 +2,6 @@ package cmdutil
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"math"
 	"net/url"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/output"
 	"mezzo/client"
@@ -31,7 +31,7 @@ func View[T any](ctx context.Context, op *Operator, name string, query url.Value
 // SuspectServer explains the error of a request that a master never answers with 404.
 func SuspectServer(err error) error {
 	if IsNotFound(err) {
-		return fmt.Errorf("%w, so this program is not a master", err)
+		return failure.NoMaster.Errorf("%w, so this program is not a master", err)
 	}
 	return err
 }

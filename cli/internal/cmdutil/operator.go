@@ -16,6 +16,7 @@ import (
 
 	"mezzo/api/mesos/mesosjson"
 	"mezzo/api/mesos/v1/master"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/output"
 	"mezzo/client"
@@ -184,7 +185,7 @@ func (o *Operator) orIncomplete(err error) error {
 		WarnIncomplete(o.Progress, *why)
 		return err
 	}
-	return fmt.Errorf("this may be incomplete. %s", output.OneLine(*why))
+	return failure.Unavailable.Errorf("this may be incomplete. %s", output.OneLine(*why))
 }
 
 // WarnIfIncomplete calls op.NoteIncomplete and returns nil if err only reports that a list lacks some teams. Otherwise it returns err.

@@ -1,13 +1,13 @@
 package cmdutil
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/amount"
 )
 
@@ -17,7 +17,7 @@ func ParseMiB(flag, text string) (float64, error) {
 	unit, ok := amount.SizeUnits[strings.ToUpper(text[len(digits):])]
 	v, err := strconv.ParseFloat(digits, 64)
 	if err != nil || !ok || !(v*unit >= MinAmount && v*unit <= MaxMiB) {
-		return 0, fmt.Errorf("%s %q: want a positive amount like 64 (MiB), 64MiB or 1.5GiB", flag, text)
+		return 0, failure.Invalid.Errorf("%s %q: want a positive amount like 64 (MiB), 64MiB or 1.5GiB", flag, text)
 	}
 	return v * unit, nil
 }
@@ -29,7 +29,7 @@ func ParseEnv(values []string, lookup func(string) string) (*v1.Environment, err
 	for _, e := range values {
 		key, value, given := strings.Cut(e, "=")
 		if key == "" {
-			return nil, fmt.Errorf("--env %q: want KEY=VALUE", e)
+			return nil, failure.Invalid.Errorf("--env %q: want KEY=VALUE", e)
 		}
 		if !given {
 			value = lookup(key)
@@ -57,7 +57,7 @@ func ParseCPUs(flag, text string) (float64, error) {
 	v, err := strconv.ParseFloat(text, 64)
 	// The negated range check also rejects NaN.
 	if err != nil || !(v >= MinAmount && v <= maxCPUs) {
-		return 0, fmt.Errorf("%s %q: want a number of CPUs, at least 0.001", flag, text)
+		return 0, failure.Invalid.Errorf("%s %q: want a number of CPUs, at least 0.001", flag, text)
 	}
 	return v, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/uploads"
 	"mezzo/api/mezzo/views"
@@ -70,6 +71,6 @@ func CheckPlatforms(ofImage, ofAgents []string) error {
 	if FitsAgents(ofImage, ofAgents) {
 		return nil
 	}
-	return fmt.Errorf("the image is for %s, which no connected agent can run; build it with `platform: %s` in the Compose file, "+
+	return failure.Conflict.Errorf("the image is for %s, which no connected agent can run; build it with `platform: %s` in the Compose file, "+
 		"or with --platform", output.OneLine(output.Abridged(ofImage, 3)), ofAgents[0])
 }

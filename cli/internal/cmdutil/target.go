@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"net/url"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/cli/internal/output"
 	"mezzo/client"
@@ -61,7 +61,7 @@ func (f ClusterFlags) Target() (t login.Target, zooKeeper election.Detector, err
 	}
 	detector, err := election.Parse(masters)
 	if err != nil {
-		return t, nil, fmt.Errorf("--master: %w", err)
+		return t, nil, failure.Invalid.Errorf("--master: %w", err)
 	}
 	if t.Masters = election.Listed(detector); t.Masters != nil {
 		return t, nil, nil

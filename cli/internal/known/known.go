@@ -5,6 +5,7 @@ package known
 import (
 	"context"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -45,8 +46,11 @@ func Load(ctx context.Context, op *cmdutil.Operator) (*Names, error) {
 	for _, t := range teamList.Teams {
 		n.Teams = append(n.Teams, t.Name)
 	}
-	// The master refuses this request unless it stores accounts, and the caller is an admin.
-	if err := op.Exchange(ctx, "/users", nil, &users); client.IsTransient(err) {
+	me, err := op.Identity(ctx)
+	if err == nil && me.Manages && !n.Open { // Any other caller's request would be refused, and would appear in the audit trail.
+		err = op.Exchange(ctx, "/users", nil, &users)
+	}
+	if err != nil && client.StatusOf(err) != http.StatusBadRequest { // that is the answer of a master without accounts
 		return nil, err
 	}
 	for _, u := range users.Users {

@@ -15,6 +15,7 @@ import (
 	crypt "filippo.io/age"
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/repository"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/internal/atomicfile"
@@ -55,7 +56,7 @@ func (l *Lock) passphrase() (string, error) {
 	if l.secret == nil {
 		text, err := os.ReadFile(l.passphraseFile)
 		if err != nil {
-			return "", fmt.Errorf("--passphrase-file: %w", err)
+			return "", failure.Invalid.Errorf("--passphrase-file: %w", err)
 		}
 		l.secret = new(strings.TrimRight(string(text), "\r\n"))
 	}
@@ -67,7 +68,7 @@ func (l *Lock) readers() (all []crypt.Recipient, err error) {
 	if len(l.recipients) > 0 {
 		//nolint:staticcheck // Its successor refuses the X25519 keys that users have. This one accepts post-quantum keys too.
 		if all, err = crypt.ParseRecipients(strings.NewReader(strings.Join(l.recipients, "\n"))); err != nil {
-			return nil, fmt.Errorf("--recipient: want a public key as `age-keygen` prints it: %w", err)
+			return nil, failure.Invalid.Errorf("--recipient: want a public key as `age-keygen` prints it: %w", err)
 		}
 		return all, nil
 	}
@@ -86,13 +87,13 @@ func (l *Lock) readers() (all []crypt.Recipient, err error) {
 // fill succeeds. The path "-" stands for stdout.
 func (l *Lock) Write(d cmdutil.Deps, path string, fill func(io.Writer) error) error {
 	if path == "-" && d.Terminal != nil {
-		return errors.New("the output is a terminal: name a file, or redirect the output")
+		return failure.Invalid.Errorf("the output is a terminal: name a file, or redirect the output")
 	}
 	if path == "-" {
 		return l.encrypt(d.Stdout, fill)
 	}
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is not a regular file: name a file, or - for the standard output", path)
+		return failure.Invalid.Errorf("%s is not a regular file: name a file, or - for the standard output", path)
 	}
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
 	if err != nil {
@@ -127,7 +128,7 @@ func (l *Lock) encrypt(w io.Writer, fill func(io.Writer) error) error {
 }
 
 // ErrEncrypted is the error of Open if no flag names a key.
-var ErrEncrypted = errors.New("it is encrypted: add --passphrase-file or --identity")
+var ErrEncrypted = failure.Invalid.Errorf("it is encrypted: add --passphrase-file or --identity")
 
 // Open returns the content of a file, decrypted if needed. The path "-" stands for stdin.
 func (l *Lock) Open(d cmdutil.Deps, path string) (io.ReadCloser, error) {
@@ -154,7 +155,7 @@ func (l *Lock) decrypt(r *bufio.Reader) (io.Reader, error) {
 	encrypted, hasKey := string(start) == magic, l.passphraseFile != "" || l.identityFile != ""
 	switch {
 	case !encrypted && hasKey: // anybody could have put it in place of the encrypted one
-		return nil, errors.New("it is not encrypted; if you expect that, leave out --passphrase-file and --identity")
+		return nil, failure.Invalid.Errorf("it is not encrypted; if you expect that, leave out --passphrase-file and --identity")
 	case !encrypted:
 		return r, nil
 	case !hasKey:
@@ -166,7 +167,7 @@ func (l *Lock) decrypt(r *bufio.Reader) (io.Reader, error) {
 	}
 	content, err := crypt.Decrypt(r, keys...)
 	if err != nil {
-		return nil, fmt.Errorf("the key is wrong, or the file is damaged: %w", err)
+		return nil, failure.Invalid.Errorf("the key is wrong, or the file is damaged: %w", err)
 	}
 	return content, nil
 }
@@ -176,7 +177,7 @@ func (l *Lock) keys() (all []crypt.Identity, err error) {
 	if l.identityFile != "" {
 		text, err := os.ReadFile(l.identityFile)
 		if err != nil {
-			return nil, fmt.Errorf("--identity: %w", err)
+			return nil, failure.Invalid.Errorf("--identity: %w", err)
 		}
 		return crypt.ParseIdentities(bytes.NewReader(text))
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/internal/liveness"
@@ -36,7 +37,7 @@ func FindAgent(ctx context.Context, op *cmdutil.Operator, ref string) (*views.Ag
 			return nil, &unknownError{fmt.Sprintf(
 				"agent %q: is unreachable; `mezzo agents` shows since when, and "+removeAdvice, ref)}
 		case time.Since(start) > op.LeaderTimeout:
-			return nil, fmt.Errorf("agent %q has not reregistered with the new leader; check that it runs", ref)
+			return nil, failure.Unavailable.Errorf("agent %q has not reregistered with the new leader; check that it runs", ref)
 		}
 		awaited, err := MatchRef[views.Agent](ctx, op, "agents", ref, string(views.AgentReconnecting))
 		if err != nil {
@@ -116,7 +117,7 @@ func RegisteredAgent(ctx context.Context, op *cmdutil.Operator, id string) (*vie
 	case err != nil:
 		return nil, err
 	case a == nil:
-		return nil, fmt.Errorf("agent %s is not registered", id)
+		return nil, failure.Unavailable.Errorf("agent %s is not registered", id)
 	case !a.IsRegistered():
 		return nil, fmt.Errorf("agent %s: %w", a.Host, liveness.ErrSilent)
 	default:

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -41,7 +42,7 @@ func severalError(kind, ref string, ids []string, total int) error {
 	if more := total - len(ids); more > 0 {
 		ids = append(ids, fmt.Sprintf("%d more", more))
 	}
-	return fmt.Errorf("%s %q: matches several: %s; use one of these", kind, ref, strings.Join(ids, ", "))
+	return failure.Invalid.Errorf("%s %q: matches several: %s; use one of these", kind, ref, strings.Join(ids, ", "))
 }
 
 // MatchRef returns the items of a list of /views that ref matches and that have one of the states, separated by commas. The

@@ -2,9 +2,9 @@ package resolve
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 )
@@ -13,7 +13,7 @@ import (
 const LiveFrameworkStates = "connected,disconnected,reconnecting"
 
 // ErrFrameworkEnded is the error for a ref that matches only frameworks that have ended.
-var ErrFrameworkEnded = errors.New("has ended")
+var ErrFrameworkEnded = failure.Conflict.Errorf("has ended")
 
 // FindFramework returns the framework that ref identifies by ID, name or ID prefix. An exact match of a framework that has
 // ended hides a live one whose ID merely begins with ref.

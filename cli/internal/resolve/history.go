@@ -3,12 +3,12 @@ package resolve
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net/url"
 	"strings"
 	"time"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/client"
@@ -89,7 +89,7 @@ func ParseSince(text string, now time.Time) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("--since %q: want a duration like 90m, 24h or 7d, or a time like '2026-01-31 22:00'", text)
+	return time.Time{}, failure.Invalid.Errorf("--since %q: want a duration like 90m, 24h or 7d, or a time like '2026-01-31 22:00'", text)
 }
 
 // TimeParameter converts a time for a request of /views. The zero time stands for the beginning of time.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/views"
 	"mezzo/cli/internal/cmdutil"
@@ -44,7 +45,7 @@ func CheckNamed(job *services.OneOff, ref string) error {
 	if _, index, isElement := services.SplitElementID(job.ID); isElement {
 		name = services.ElementID(name, index)
 	}
-	return fmt.Errorf("%s means a job of %s, not one of yours; if you mean that job, name it as %s or by its ID, %s",
+	return failure.Invalid.Errorf("%s means a job of %s, not one of yours; if you mean that job, name it as %s or by its ID, %s",
 		output.ShellWord(ref), output.OneLine(job.User), output.ShellWord(job.User+"/"+name), output.ShellWord(job.ID))
 }
 
@@ -56,7 +57,7 @@ func CheckNamedTask(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, 
 	}
 	switch job, err := op.Services().OneOff(ctx, t.Team, id); {
 	case err == nil && !l.Own && CheckNamed(job, ref) != nil: // USER/NAME means only the jobs of the user's own team.
-		return fmt.Errorf("%s means a job of %s in team %s; if you mean that job, name it by its ID, %s",
+		return failure.Invalid.Errorf("%s means a job of %s in team %s; if you mean that job, name it by its ID, %s",
 			output.ShellWord(ref), output.OneLine(job.User), output.OneLine(t.Team), output.ShellWord(job.ID))
 	case err == nil:
 		return CheckNamed(job, ref)
@@ -84,6 +85,9 @@ func (e *ArrayError) Error() string {
 	return fmt.Sprintf("%s is %s; name one of its tasks as %[1]s.%[3]s. `mezzo queue %[1]s` lists them, and `mezzo queue kill %[1]s` ends all",
 		output.ShellWord(ref), kind, part)
 }
+
+// FailureReason implements failure.Explained.
+func (*ArrayError) FailureReason() failure.Reason { return failure.Invalid }
 
 // preferJob corrects l, the lookup of ref among tasks, if ref means a one-off job of the user's team. Tasks alone can't show that:
 // all elements of an array have its name, and a job that has ended may never have had a task.
@@ -122,7 +126,7 @@ func preferJob(ctx context.Context, op *cmdutil.Operator, l *views.Lookup, ref s
 	case job.ID == found && (!job.Succeeded() || l.Task.ID == services.TaskOf(job.ID, job.Retried)):
 		return l, nil
 	case !job.Ended.IsZero() && job.AgentID == "" && job.Retried == 0 && !job.Summarized:
-		return nil, fmt.Errorf("job %s has no task: %s: %s", job.ID, output.StateWord(job.State), output.OneLine(job.Message))
+		return nil, failure.Conflict.Errorf("job %s has no task: %s: %s", job.ID, output.StateWord(job.State), output.OneLine(job.Message))
 	}
 	id := TaskIDOf(job)
 	if l, err = lookUpTask(ctx, op, id, includeEnded); err == nil && l.Total == 0 && includeEnded && !job.Ended.IsZero() {

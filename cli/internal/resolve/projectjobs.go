@@ -2,11 +2,11 @@ package resolve
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 )
@@ -35,7 +35,7 @@ func ProjectJobsIn(
 			return nil, scope, err
 		}
 		if s.Service != nil && !s.Service.IsJob() {
-			return nil, scope, fmt.Errorf("%s is not a job; `mezzo describe %s` shows it", s, s)
+			return nil, scope, failure.Invalid.Errorf("%s is not a job; `mezzo describe %s` shows it", s, s)
 		}
 		projects, scope = []services.Project{*s.Project}, s.Scope()
 		projects[0].Services = s.All()
@@ -74,7 +74,7 @@ func AwaitRun(ctx context.Context, op *cmdutil.Operator, job services.Scope, fou
 			return services.Run{}, err
 		}
 		if number == 0 && len(runs.Runs) == 0 {
-			return services.Run{}, fmt.Errorf("%s has not run yet; `mezzo queue run %[1]s` runs it now", name)
+			return services.Run{}, failure.Conflict.Errorf("%s has not run yet; `mezzo queue run %[1]s` runs it now", name)
 		}
 		if number == 0 {
 			number = runs.Runs[0].Number
@@ -82,7 +82,7 @@ func AwaitRun(ctx context.Context, op *cmdutil.Operator, job services.Scope, fou
 		}
 		i := slices.IndexFunc(runs.Runs, func(r services.Run) bool { return r.Number == number })
 		if i < 0 {
-			return services.Run{}, fmt.Errorf("run %d of %s is no longer remembered; `mezzo queue %[2]s` lists the runs", number, name)
+			return services.Run{}, failure.NotFound.Errorf("run %d of %s is no longer remembered; `mezzo queue %[2]s` lists the runs", number, name)
 		}
 		if !waits || runs.Runs[i].Outcome != services.InProgress {
 			return runs.Runs[i], nil

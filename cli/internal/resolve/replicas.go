@@ -2,11 +2,11 @@ package resolve
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -24,7 +24,7 @@ type Replica struct {
 }
 
 // ErrNoReplica means that a command needs a running task, and the selected service has none.
-var ErrNoReplica = errors.New("has no such running replica")
+var ErrNoReplica = failure.Conflict.Errorf("has no such running replica")
 
 // isLost reports whether the agent of a task is out of reach.
 func isLost(t services.Task) bool {
@@ -92,7 +92,7 @@ func AddJobTasks(ctx context.Context, op *cmdutil.Operator, p *services.Project)
 // RunningTask returns the full ID of one running task of the selected service, a ready one if possible.
 func (s Selection) RunningTask() (string, error) {
 	if s.Service == nil {
-		return "", fmt.Errorf("%s is a project; name one of its services: `mezzo services %s` lists them", s, s)
+		return "", failure.Invalid.Errorf("%s is a project; name one of its services: `mezzo services %s` lists them", s, s)
 	}
 	live := s.Tasks(*s.Service, false /* ended */)
 	list := s.ReplicasOf(s.Service.Name, live)
@@ -100,13 +100,13 @@ func (s Selection) RunningTask() (string, error) {
 		return t.State == v1.TaskState_TASK_STAGING.String() || t.State == v1.TaskState_TASK_STARTING.String()
 	}
 	if len(list) == 0 && slices.ContainsFunc(live, isStarting) {
-		return "", fmt.Errorf("%s is still starting; try again when `mezzo describe %s` shows the replica as RUNNING", s, s)
+		return "", failure.Conflict.Errorf("%s is still starting; try again when `mezzo describe %s` shows the replica as RUNNING", s, s)
 	}
 	if len(list) == 0 {
 		return "", fmt.Errorf("%s %w; `mezzo describe %s` shows its replicas", s, ErrNoReplica, s)
 	}
 	if list[0].State == v1.TaskState_TASK_UNREACHABLE.String() {
-		return "", fmt.Errorf("the machine %s of %s does not answer; `mezzo agents` shows when it is back",
+		return "", failure.Unavailable.Errorf("the machine %s of %s does not answer; `mezzo agents` shows when it is back",
 			output.OneLine(list[0].Host), list[0].Label)
 	}
 	return list[max(0, slices.IndexFunc(list, func(r Replica) bool { return r.Ready }))].FullID, nil

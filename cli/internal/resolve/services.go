@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/teams"
@@ -142,7 +143,7 @@ func LocalProject(ctx context.Context, d cmdutil.Deps) string {
 func (c *Catalog) Find(ref string) (Selection, error) {
 	if ref == "" {
 		if ref = c.Local() + "/"; ref == "/" {
-			return Selection{}, errors.New("no Compose file in this directory; name a project: `mezzo services` lists them")
+			return Selection{}, failure.Invalid.Errorf("no Compose file in this directory; name a project: `mezzo services` lists them")
 		}
 	}
 	var all, found, projects []Selection
@@ -209,7 +210,7 @@ func (s *Selection) match(name string) bool {
 func (c *Catalog) FindWhole(ref string) (Selection, error) {
 	s, err := c.Find(ref)
 	if err == nil && s.Slot >= 0 {
-		return s, fmt.Errorf("%s is one replica; name its service, %s, or end its task with `mezzo kill`", ref, s)
+		return s, failure.Invalid.Errorf("%s is one replica; name its service, %s, or end its task with `mezzo kill`", ref, s)
 	}
 	return s, err
 }
@@ -218,7 +219,7 @@ func (c *Catalog) FindWhole(ref string) (Selection, error) {
 func (c *Catalog) FindService(ref string) (Selection, error) {
 	s, err := c.FindWhole(ref)
 	if err == nil && s.Service == nil {
-		return s, fmt.Errorf("%s is a project; name one of its services: `mezzo services %s` lists them", s, s)
+		return s, failure.Invalid.Errorf("%s is a project; name one of its services: `mezzo services %s` lists them", s, s)
 	}
 	return s, err
 }
@@ -260,8 +261,8 @@ func LookUpTaskOrService(
 	case errors.Is(err, ErrUnknown):
 		return asTask()
 	case l.Rival != nil && !strings.Contains(ref, "/"):
-		return nil, nil, fmt.Errorf("%q names both your service and a task of %s: use PROJECT/SERVICE for the service, or %s for the task",
-			ref, output.OneLine(teams.Describe(l.Rival.Principal)), output.ShellWord(l.Rival.FullID()))
+		return nil, nil, failure.Invalid.Errorf("%q names both your service and a task of %s: use PROJECT/SERVICE for the service, "+
+			"or %s for the task", ref, output.OneLine(teams.Describe(l.Rival.Principal)), output.ShellWord(l.Rival.FullID()))
 	case l.OwnNamesake:
 		return asTask()
 	}
@@ -333,7 +334,7 @@ func CurrentSpec(ctx context.Context, op *cmdutil.Operator, scope services.Scope
 	}
 	i := slices.IndexFunc(list.Versions, func(v services.Version) bool { return v.Current })
 	if i < 0 {
-		return nil, fmt.Errorf("%s/%s is not up; `mezzo services` lists the services", scope.Project, scope.Service)
+		return nil, failure.NotFound.Errorf("%s/%s is not up; `mezzo services` lists the services", scope.Project, scope.Service)
 	}
 	return &list.Versions[i].Spec, nil
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mezzo/api/mesos/resources/shortage"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/teams"
 	"mezzo/api/mezzo/views"
@@ -44,9 +45,10 @@ func (t *KnownTask) IsOnRegisteredAgent() bool {
 // AwayError returns the error for a task whose agent is not registered.
 func (t *KnownTask) AwayError() error {
 	if t.AgentView != nil && (t.AgentView.Lost || !t.AgentView.IsRegistered()) {
-		return fmt.Errorf("task %s: its machine %s does not answer; `mezzo agents` shows when it is back", t.ID, output.OneLine(t.AgentView.Host))
+		return failure.Unavailable.Errorf("task %s: its machine %s does not answer; `mezzo agents` shows when it is back",
+			t.ID, output.OneLine(t.AgentView.Host))
 	}
-	return fmt.Errorf("task %s: its agent %s is not registered", t.ID, t.Agent)
+	return failure.Unavailable.Errorf("task %s: its agent %s is not registered", t.ID, t.Agent)
 }
 
 // WaitsFor says what must happen before the task can end.
@@ -121,7 +123,7 @@ func NoteTeam(op *cmdutil.Operator, l *views.Lookup, ref string) {
 }
 
 // ErrEnded means that a command needs a running task, and the task has ended.
-var ErrEnded = errors.New("has ended")
+var ErrEnded = failure.Conflict.Errorf("has ended")
 
 // TaskOf returns the task that LookUp has found. For one that has not been launched yet, it returns a *WaitingError. While
 // agents have yet to report their tasks to a new leader, the errors say that instead of claiming that the task does not run.
@@ -345,7 +347,7 @@ func reloadTask(ctx context.Context, op *cmdutil.Operator, t *KnownTask) (*Known
 			if ended, err := WithRecord(ctx, op.Silenced(), &KnownTask{t.TaskDetail, a}); err == nil && ended.Recorded {
 				return ended, nil
 			}
-			return nil, fmt.Errorf("task %s: the master no longer knows it", t.ID)
+			return nil, failure.NotFound.Errorf("task %s: the master no longer knows it", t.ID)
 		}
 		if a, err = AgentByID(ctx, op, t.Agent); err != nil {
 			return nil, err

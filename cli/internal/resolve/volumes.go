@@ -2,10 +2,10 @@ package resolve
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"strings"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 )
 
@@ -41,5 +41,5 @@ func CheckVolumeName(list *services.Volumes, given string) error {
 	if current == "" {
 		return nil
 	}
-	return errors.New(services.Renamed(given, current+given[len(name):]) + "; use that name")
+	return failure.Conflict.Errorf("%s; use that name", services.Renamed(given, current+given[len(name):]))
 }

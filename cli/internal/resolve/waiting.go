@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mezzo/api/mesos/v1"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/api/mezzo/views"
@@ -26,6 +27,9 @@ func (e *WaitingError) Error() string {
 	}
 	return fmt.Sprintf("task %s: has not started yet; `mezzo ps` shows what it waits for", output.OneLine(e.Task.ID))
 }
+
+// FailureReason implements failure.Explained.
+func (*WaitingError) FailureReason() failure.Reason { return failure.Conflict }
 
 // KillOneOff ends the one-off job of a task for good. If that has no task on an agent, it also sets the state of t to killed.
 func KillOneOff(ctx context.Context, op *cmdutil.Operator, t *views.Task, policy *v1.KillPolicy) error {

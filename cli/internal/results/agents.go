@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/reasons"
 	"mezzo/api/mezzo/views"
 	"mezzo/api/mezzo/web"
@@ -116,7 +117,7 @@ func search(a attempt, candidates []*source, do func(context.Context, *source, a
 			return err
 		}
 	}
-	removed := &MissingError{Gone, fmt.Errorf("the machine %s is no longer in the cluster", cmp.Or(a.host, a.agent))}
+	removed := &MissingError{Gone, failure.NotFound.Errorf("the machine %s is no longer in the cluster", cmp.Or(a.host, a.agent))}
 	return cmp.Or(unreachable, gone, error(removed))
 }
 
@@ -147,7 +148,7 @@ func newSource(ctx context.Context, op *cmdutil.Operator, view views.Agent, watc
 }
 
 func (s *source) silent() error {
-	return &MissingError{Unreachable, fmt.Errorf("the machine %s does not answer", s.view.Host)}
+	return &MissingError{Unreachable, failure.Unavailable.Errorf("the machine %s does not answer", s.view.Host)}
 }
 
 // watch gives the agent up once it has been silent for as long as a command waits for a leader. That outlasts a restart.

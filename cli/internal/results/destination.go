@@ -31,6 +31,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
 	"mezzo/internal/bundle"
 	"mezzo/internal/dirlock"
@@ -74,13 +75,13 @@ const notAFile = -1
 // check returns an error unless dir contains all of f.Files. It may contain more.
 func (f *folder) check(dir string) error {
 	if info, err := os.Lstat(dir); err != nil || !info.IsDir() {
-		return fmt.Errorf("%s is not a directory", dir)
+		return failure.Invalid.Errorf("%s is not a directory", dir)
 	}
 	for escaped, size := range f.Files {
 		name, _ := url.QueryUnescape(escaped) // a damaged name is not found
 		name = filepath.Join(dir, name)
 		if info, err := os.Lstat(name); err != nil || size != notAFile && info.Size() != size {
-			return fmt.Errorf("%s is missing or has changed", name)
+			return failure.Conflict.Errorf("%s is missing or has changed", name)
 		}
 	}
 	return nil
@@ -112,7 +113,7 @@ func openDestination(dir string, o origin, indexes services.IndexSet, links Link
 		return nil, err
 	}
 	if d.lock, err = dirlock.Take(d.path(stateDir)); errors.Is(err, errs.Conflict) {
-		return nil, fmt.Errorf("another command is copying results into %s; wait for it", dir)
+		return nil, failure.Conflict.Errorf("another command is copying results into %s; wait for it", dir)
 	} else if err != nil {
 		return nil, err
 	}
@@ -158,7 +159,7 @@ func (d *destination) readJournal() error {
 			continue
 		}
 		if _, err := os.Lstat(d.path(strconv.Itoa(index))); err == nil {
-			return fmt.Errorf("%s already contains the results %s:%s of another job or path; name another directory, or empty this one",
+			return failure.Exists.Errorf("%s already contains the results %s:%s of another job or path; name another directory, or empty this one",
 				d.dir, f.Job, f.Path)
 		}
 		delete(d.earlier, index)
@@ -210,7 +211,7 @@ func (d *destination) has(a attempt) (bool, error) {
 		return false, nil
 	}
 	if f == nil {
-		return false, &MissingError{InTheWay, fmt.Errorf("%s exists, and mezzo has not created it", dir)}
+		return false, &MissingError{InTheWay, failure.Exists.Errorf("%s exists, and mezzo has not created it", dir)}
 	}
 	if err := f.check(dir); err != nil {
 		return false, &MissingError{InTheWay, err}
@@ -259,7 +260,7 @@ func (d *destination) add(a attempt, archive io.Reader, bytes *atomic.Int64) err
 			entry = tasktool.ShownName(path.Clean(entry))
 			delete(f.Files, url.QueryEscape(entry))
 			if !f.Skipped {
-				f.Skipped, skipped = true, &MissingError{Special, fmt.Errorf("%s: %s", path.Join(d.origin.Path, entry), why)}
+				f.Skipped, skipped = true, &MissingError{Special, failure.Failed.Errorf("%s: %s", path.Join(d.origin.Path, entry), why)}
 			}
 		},
 		Progress: func(total int64) {

@@ -2,6 +2,7 @@
 
 import json
 import os
+import pickle
 import socket
 import subprocess
 import sys
@@ -28,6 +29,7 @@ class Master(ThreadingHTTPServer):
         self.requests: list[str] = []  # their paths, without the probes
         self.log: list[bytes] = []  # an empty chunk ends the body; without one, the connection breaks
         self.silent = False  # answers nothing more, like a machine without power
+        self.refusal: tuple[int, dict[str, str]] | None = None  # the status and the headers of each answer
 
     def handle_error(self, *_: object) -> None:
         """Ignores a client that has left."""
@@ -55,7 +57,10 @@ class Handler(BaseHTTPRequestHandler):
         self.close_connection = self.path == "/crash"
         if self.server.silent or self.close_connection:
             return
-        self.send_response(404 if self.path == "/missing" else 200)
+        status, headers = self.server.refusal or (404 if self.path == "/missing" else 200, {})
+        self.send_response(status)
+        for name, value in headers.items():
+            self.send_header(name, value)
         if "/task/log" in self.path:
             self.send_header("Transfer-Encoding", "chunked")
             self.end_headers()
@@ -101,6 +106,29 @@ class TransportTest(unittest.TestCase):
             self.assertRaises(mezzo.Refused, self.call, "GET", "/missing")
             self.output(b'{"end":true}\n', b"")
         self.assertEqual(len(self.master.accepted), 1)
+
+    def test_errors_have_reasons(self) -> None:
+        electing = 503, {"Retry-After": "1", "Mezzo-Error": "no_leader"}
+        self.next_master.refusal = electing
+        for method, refusal, kind, reason in [
+            ("GET", (409, {"Mezzo-Error": "exists"}), mezzo.Refused, "exists"),
+            ("GET", (409, {}), mezzo.Refused, "conflict"),
+            ("GET", (401, {}), mezzo.LoginRequired, "unauthenticated"),
+            ("GET", (500, {}), mezzo.Unavailable, "unknown"),
+            ("GET", (503, {}), mezzo.Unavailable, "unavailable"),
+            ("POST", (503, {}), mezzo.Unavailable, "uncertain"),
+            ("POST", electing, mezzo.Unavailable, "no_leader"),
+        ]:
+            self.master.refusal = refusal
+            with self.subTest(reason), self.assertRaises(kind) as caught:
+                self.call(method, "/thing")
+            self.assertEqual(pickle.loads(pickle.dumps(caught.exception)).reason, reason)  # as from a worker process
+
+    def test_no_master_is_not_no_leader(self) -> None:
+        with socket.socket() as closed, self.assertRaises(mezzo.Unavailable) as caught:
+            closed.bind(("127.0.0.1", 0))
+            mezzo.Client(login=mezzo.Login((f"127.0.0.1:{closed.getsockname()[1]}",)), patience=0).transport.json(Request("GET", "/"))
+        self.assertEqual(caught.exception.reason, "no_master")
 
     def test_threads_get_their_own_answers(self) -> None:
         with ThreadPoolExecutor(4) as threads:

@@ -12,6 +12,7 @@ import (
 	"mezzo/access"
 	"mezzo/api/errs"
 	"mezzo/api/mezzo/accounts"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli"
 	"mezzo/cli/auth"
 )
@@ -45,20 +46,20 @@ func loadPolicy(rulesPath, credentialsPath, principal string) (access.Caller, *a
 	if rulesPath != "" {
 		text, err := os.ReadFile(rulesPath)
 		if err != nil {
-			return caller, nil, fmt.Errorf("--acls: %w", err)
+			return caller, nil, failure.Invalid.Errorf("--acls: %w", err)
 		}
 		if rules, err = access.ParseRules(text); err != nil {
-			return caller, nil, fmt.Errorf("--acls: %w", err)
+			return caller, nil, failure.Invalid.Errorf("--acls: %w", err)
 		}
 	}
 	if credentialsPath != "" {
 		text, err := os.ReadFile(credentialsPath)
 		if err != nil {
-			return caller, nil, fmt.Errorf("--credentials: %w", err)
+			return caller, nil, failure.Invalid.Errorf("--credentials: %w", err)
 		}
 		logins, err := access.ParseCredentials(text, "" /* defaultLevel */)
 		if err != nil {
-			return caller, nil, fmt.Errorf("--credentials: %w", err)
+			return caller, nil, failure.Invalid.Errorf("--credentials: %w", err)
 		}
 		level, known := logins.Level(principal)
 		if !known {

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/term"
 
 	"mezzo/access/authority"
-	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli"
 	"mezzo/client/login"
 	"mezzo/internal/liveness"
@@ -67,28 +67,42 @@ func respell(args []string) []string {
 	return args
 }
 
-// Run runs the command that args name, prints its error, and returns the exit code. newRoot gets the flags before the command.
-func Run(args []string, stderr io.Writer, newRoot func(cli.ProjectFlags) *cobra.Command) int {
-	project, args, err := cli.CutProjectFlags(args)
-	if err == nil {
-		root := newRoot(project)
-		root.SetArgs(append([]string{}, respell(args)...)) // for nil, cobra would read os.Args
-		err = root.ExecuteContext(context.Background())
+// Run runs the command that args name, prints its error, and returns the exit code. newRoot gets the flags before the command, and the
+// writer that the commands must use for stderr.
+func Run(args []string, stderr io.Writer, newRoot func(project cli.ProjectFlags, stderr io.Writer) *cobra.Command) int {
+	r := newReporter(stderr, args)
+	project, rest, err := cli.CutProjectFlags(args)
+	root := newRoot(project, r.stderr)
+	if err != nil {
+		return r.report(root, args, failure.Invalid.Wrap(err))
 	}
-	var exit *cli.ExitError
-	switch {
+	args = respell(rest)
+	switch err := execute(root, args); {
 	case err == nil:
 		return 0
 	case isBrokenPipe(err):
 		return exitBrokenPipe
-	case errors.As(err, &exit):
-		if exit.Err != nil {
-			fmt.Fprintf(stderr, "mezzo: %s\n", errs.Text(exit.Err))
-		}
-		return exit.Code
+	default:
+		return r.report(root, args, err)
 	}
-	fmt.Fprintf(stderr, "mezzo: %s\n", errs.Text(err))
-	return 1
+}
+
+// execute runs a command line. An error from before the command has begun is about its flags or arguments, so it is errs.Invalid.
+func execute(root *cobra.Command, args []string) error {
+	began := false
+	cmd, _, _ := root.Find(args) // ExecuteContext reports its error
+	if run := cmd.RunE; run != nil {
+		cmd.RunE = func(c *cobra.Command, args []string) error {
+			began = true
+			return run(c, args)
+		}
+	}
+	root.SetArgs(append([]string{}, args...)) // for nil, cobra would read os.Args
+	err := root.ExecuteContext(context.Background())
+	if began {
+		return err
+	}
+	return failure.Invalid.Default(err)
 }
 
 const exitBrokenPipe = 141 // 128 + SIGPIPE, as a shell would report it

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/proposal"
 )
@@ -108,7 +109,7 @@ func errAmbiguous(name string, active []namedJob) error {
 		}
 		ids = append(ids, n.id)
 	}
-	return fmt.Errorf("%d jobs with the name %s wait or run; use %s, such as %s: %w",
+	return failure.Invalid.Errorf("%d jobs with the name %s wait or run; use %s, such as %s: %w",
 		len(active), name, form, strings.Join(ids, ", "), errs.Conflict)
 }
 
@@ -133,7 +134,8 @@ func (q *Queue) CheckName(sub *api.OneOffSubmission, user string) error {
 	}
 	p := proposal.New(q.store, "")
 	if other := q.namesake(user, sub.Job.Name, sub.ID); other != "" {
-		p.Refuse(errs.Conflict, "", "--name %s: your job %s has this name: choose another one, or end that job with `mezzo queue kill %[2]s`",
+		p.Refuse(failure.Exists.Wrap(errs.Conflict), "",
+			"--name %s: your job %s has this name: choose another one, or end that job with `mezzo queue kill %[2]s`",
 			sub.Job.Name, other)
 	}
 	_, err := p.Result()

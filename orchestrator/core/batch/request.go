@@ -8,6 +8,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/network/request"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 	"mezzo/internal/sorted"
@@ -122,7 +123,7 @@ func (q *Queue) checkArray(p *proposal.Proposal, sub *api.OneOffSubmission, next
 	for i := range new(countsOf(&t)).All().All() {
 		id := api.ElementID(sub.ID, i)
 		if _, known := q.Get(id); known || q.hasTask(id) {
-			p.Refuse(errs.Conflict, "", "id: %s exists, so it can't be an element; choose another ID", id)
+			p.Refuse(failure.Exists.Wrap(errs.Conflict), "", "id: %s exists, so it can't be an element; choose another ID", id)
 			break
 		}
 	}

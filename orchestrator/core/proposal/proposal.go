@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/services"
 	"mezzo/orchestrator/core/state"
 )
@@ -126,7 +127,7 @@ func (p *Proposal) Ask(q api.DataQuestion) (answer string) {
 // RequireAnswers refuses the request if a question is open. Apply calls it.
 func (p *Proposal) RequireAnswers() {
 	for _, problem := range p.open {
-		p.Refuse(errs.Conflict, "", "%s", problem.Message)
+		p.Refuse(failure.Unconfirmed.Wrap(errs.Conflict), "", "%s", problem.Message)
 	}
 	p.open = nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/services/spec"
 )
@@ -173,7 +174,7 @@ func (c *Controller) ask(cmd api.SnapshotCommand) (done string, err error) {
 	case cat == nil && len(c.catalogs) >= maxCatalogs:
 		return "", errTooManyCatalogs
 	case cat != nil && len(cat.open("")) >= maxRequests:
-		return "", fmt.Errorf("%d commands for %s are in progress; wait for them: %w", maxRequests, shown, errs.Conflict)
+		return "", failure.Exhausted.Errorf("%d commands for %s are in progress; wait for them: %w", maxRequests, shown, errs.Conflict)
 	}
 	switch cmd.Verb {
 	case api.TakeSnapshot:
@@ -221,7 +222,7 @@ func (c *Controller) checkScanAll(cmd api.SnapshotCommand) (done string, err err
 func (c *Controller) beginScan(name, host string) error {
 	fits := func(a Agent) bool { return a.Answers && (host == "" || a.Host == host) }
 	if !slices.ContainsFunc(c.view().agents, fits) {
-		return fmt.Errorf("no agent %.100sanswers; `mezzo agents` lists them: %w", strings.TrimLeft(host+" ", " "), errs.Conflict)
+		return failure.Unavailable.Errorf("no agent %.100sanswers; `mezzo agents` lists them: %w", strings.TrimLeft(host+" ", " "), errs.Conflict)
 	}
 	c.catalog(name).scan(host)
 	return nil

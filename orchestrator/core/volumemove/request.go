@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/volumes"
 	"mezzo/api/readable"
@@ -417,7 +418,7 @@ func (r requester) planRecover() []*transfer.Transfer {
 		r.Refuse(errs.Conflict, "", "%s is connected, so its services are not lost; an operator moves them with `mezzo drain %[1]s`. "+
 			"If it has only just stopped, try again in some seconds", r.Agent)
 	case !r.Off && !r.DryRun:
-		r.Refuse(errs.Invalid, "", "confirm that %.100s is switched off: two writers can destroy a database", r.Agent)
+		r.Refuse(failure.Unconfirmed.Wrap(errs.Invalid), "", "confirm that %.100s is switched off: two writers can destroy a database", r.Agent)
 	}
 	return plan
 }

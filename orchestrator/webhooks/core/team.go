@@ -11,11 +11,11 @@
 package core
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"mezzo/api/errs"
+	"mezzo/api/mezzo/failure"
 	api "mezzo/api/mezzo/webhooks"
 )
 
@@ -64,10 +64,10 @@ func find(hooks []*Hook, name string) *Hook {
 func (t *Team) CheckRoom(name string) error {
 	switch {
 	case t.Hook(name) != nil:
-		return fmt.Errorf("the team has a webhook %s: remove it with `mezzo team webhooks rm %[1]s`, or choose another --name: %w",
+		return failure.Exists.Errorf("the team has a webhook %s: remove it with `mezzo team webhooks rm %[1]s`, or choose another --name: %w",
 			name, errs.Conflict)
 	case len(t.Hooks) >= api.MaxPerTeam:
-		return fmt.Errorf("the team has %d webhooks, which is the most: remove one with `mezzo team webhooks rm`: %w",
+		return failure.Exhausted.Errorf("the team has %d webhooks, which is the most: remove one with `mezzo team webhooks rm`: %w",
 			len(t.Hooks), errs.Conflict)
 	}
 	return nil

@@ -25,6 +25,8 @@ func TestScripts(t *testing.T) {
 
 		c.refusesUnknownNames()
 		c.repeatsSafely()
+		c.givesReasons()
+		c.losesMasters()
 	})
 }
 
@@ -44,6 +46,9 @@ func (c company) refusesUnknownNames() {
 	} {
 		c.admin.Fails("mezzo --team=shpo "+line, "no team")
 	}
+	c.admin.Fails("echo "+c.admin.Secret+" | mezzo login --team=shpo ada", "logged in as ada", "no team shpo")
+	c.admin.Succeeds("mezzo secret ls && echo "+c.admin.Secret+" | mezzo login --team=shop ada && mezzo whoami && mezzo team use default",
+		"commands are about the team shop")
 	c.admin.Fails("mezzo acl deny olga view_services shpo", `no team "shpo"`)
 	c.admin.Fails("mezzo acl allow team:shop use_secrets team:shpo/%", `no team "shpo"`)
 

@@ -137,7 +137,7 @@ class Job:
 
     def _check_named(self) -> None:
         if self._refusal:
-            raise Error(self._refusal)
+            raise Error(self._refusal, reason="invalid")
 
     def output(self, tail: int | None = None) -> str:
         """Returns what the job's latest task has printed so far, or the last lines of that.
@@ -147,7 +147,7 @@ class Job:
         """
         state = self.state
         if state.get("array", {}).get("count"):
-            raise Error(f"each element of {self.id} has its own output; read it with find('{self.id}.INDEX').output()")
+            raise Error(f"each element of {self.id} has its own output; read it with find('{self.id}.INDEX').output()", reason="invalid")
         if "agent_id" not in state:
             return ""
         task_id = f"{self.id}~{state['retried'] + 1}" if state.get("retried") else self.id

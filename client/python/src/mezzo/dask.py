@@ -102,7 +102,7 @@ class _Scheduler(_Process):
                 output = ""
                 with suppress(Error):
                     output = await _in_thread(lambda: job.output(tail=20))
-                raise Error(f"Dask's scheduler did not answer on port {self._port} of its agent: {job}\n{output}")
+                raise Error(f"Dask's scheduler did not answer on port {self._port} of its agent: {job}\n{output}", reason="failed")
             await asyncio.sleep(0.2)
         await super().start()
 

@@ -37,7 +37,7 @@ def load(context: str = "", master: str = "") -> Login:
     if not context and named:
         listing = [name for name, e in logins.items() if set(named) & {*e["masters"], *e.get("aliases", {}).values()}]
         if len({logins[name].get("authority") for name in listing}) > 1:
-            raise Error(f"the contexts {', '.join(listing)} all list {master}: name one of them")
+            raise Error(f"the contexts {', '.join(listing)} all list {master}: name one of them", reason="invalid")
         context = current if current in listing else next(iter(listing), LOCAL_CONTEXT)
     context = context or current or LOCAL_CONTEXT
     if context == LOCAL_CONTEXT:
@@ -50,7 +50,8 @@ def load(context: str = "", master: str = "") -> Login:
         entry = logins[context]
         masters, team = tuple(dict.fromkeys([*named, *entry["masters"]])), entry.get("team", "")
     else:
-        raise LoginRequired(f"there is no context {context!r}: `mezzo context` lists them, `mezzo login --master=HOST` adds one")
+        why = f"there is no context {context!r}: `mezzo context` lists them, `mezzo login --master=HOST` adds one"
+        raise LoginRequired(why, reason="not_found")
     if "https://" in master and not entry.get("authority"):
         raise LoginRequired(f"you have no context with a certificate authority for {master}: run `mezzo login --master={master}`")
     credentials = {key: entry.get(key, "") for key in ("authority", "principal", "token", "secret")}
@@ -69,5 +70,5 @@ def _read(path: Path) -> dict[str, Any]:
 def _address(text: str) -> str:
     address = text.strip().removeprefix("https://").removeprefix("http://").rstrip("/")
     if "/" in address:
-        raise Error(f"{text} is not the address of a master: write HOST:PORT")
+        raise Error(f"{text} is not the address of a master: write HOST:PORT", reason="invalid")
     return address if ":" in address.rpartition("]")[2] else address + ":5050"

@@ -83,7 +83,7 @@ class Scheduler:
     def retry(self, key: str) -> None:
         """Makes a key wait again whose task has ended."""
         if self.tasks[key]["state"] in LAUNCHED:
-            raise Error(f"the task of {key!r} may still run: kill it, and retry it in on_update")
+            raise Error(f"the task of {key!r} may still run: kill it, and retry it in on_update", reason="conflict")
         self._wait(key)
 
     def waiting(self) -> list[str]:
@@ -138,7 +138,8 @@ class Scheduler:
         if self.state["framework_name"] != self.name:
             raise Error(
                 f"this account stores the state of the framework {self.state['framework_name']!r}; "
-                f"give {self.name!r} its own account, or clear that state as docs/frameworks/writing.md#start-over shows"
+                f"give {self.name!r} its own account, or clear that state as docs/frameworks/writing.md#start-over shows",
+                reason="conflict",
             )
         self._unconfirmed = {task["id"]: task["agent"] for task in self.tasks.values() if task["state"] in LAUNCHED}
         for key in keys:
@@ -187,7 +188,7 @@ class Scheduler:
         elif event["type"] == "UPDATE":
             self._update(event["update"]["status"])
         elif event["type"] == "ERROR":
-            raise Error(event["error"]["message"])
+            raise Error(event["error"]["message"], reason="failed")
 
     def _answer(self, offer: "Offer") -> None:
         if self.waiting():
@@ -257,7 +258,7 @@ class Offer:
         """
         scheduler = self._scheduler
         if scheduler.tasks[key]["state"] != WAITING:
-            raise Error(f"{key!r} does not wait, so its command could run twice: take the keys from waiting()")
+            raise Error(f"{key!r} does not wait, so its command could run twice: take the keys from waiting()", reason="conflict")
         left = {name: round(self.free.get(name, 0) - amount, 3) for name, amount in resources.items()}
         if any(amount < 0 for amount in left.values()):
             return False

@@ -5,7 +5,7 @@ import http.client
 import json
 import ssl
 import time
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode, urlsplit
@@ -50,9 +50,18 @@ class Request:
 class _Elsewhere(Exception):
     """A master has not acted on a request. It may have named the leader."""
 
-    def __init__(self, why: object, leader: str = "") -> None:
+    def __init__(self, why: object, reason: str, leader: str = "") -> None:
         super().__init__(why)
+        self.reason = reason
         self.leader = leader
+
+
+class _Failed(ConnectionError):
+    """A master has failed a request that it may have acted on."""
+
+    def __init__(self, why: str, reason: str) -> None:
+        super().__init__(why)
+        self.reason = reason
 
 
 class Transport:
@@ -115,14 +124,15 @@ class Transport:
                         todo.insert(0, e.leader)
                 except (OSError, http.client.HTTPException) as e:
                     if not request.repeatable():
-                        raise Unavailable(f"{address} did not confirm {request.path} ({e}): check whether the change was saved") from e
+                        why = f"{address} did not confirm {request.path} ({e}): check whether the change was saved"
+                        raise Unavailable(why, reason="exhausted" if _reason([e]) == "exhausted" else "uncertain") from e
                     failures[address] = e
             self._leader = ""
             why = "; ".join(f"{address}: {e}" for address, e in failures.items())
             if all(isinstance(e.__cause__, ssl.SSLCertVerificationError) for e in failures.values()):
                 raise LoginRequired(f"no master has a certificate from the context's CA ({why}): run `{_renewal(login)}`")
             if time.monotonic() >= deadline:
-                raise Unavailable(f"no master leads, or none can be reached: {why}")
+                raise Unavailable(f"no master leads, or none can be reached: {why}", reason=_reason(failures.values()))
             time.sleep(PAUSE_SECONDS)
 
     def _send(self, login: Login, address: str, request: Request, silence: float | None) -> Response:
@@ -153,24 +163,31 @@ class Transport:
         with response:
             message = _message(response.read(MAX_REFUSAL_BYTES)) or response.reason
             response.release()
+        reason = response.getheader("Mezzo-Error", "")
         if response.status == 307:
-            raise _Elsewhere("it does not lead", urlsplit(response.getheader("Location", "")).netloc)
+            raise _Elsewhere("it does not lead", "no_leader", urlsplit(response.getheader("Location", "")).netloc)
         if response.status == 503 and response.getheader("Retry-After"):
-            raise _Elsewhere(message)
+            raise _Elsewhere(message, reason or "unavailable")
         if response.status == 503:
-            raise ConnectionError(message)
+            raise _Failed(message, reason or "unavailable")
         if response.status == 401:
             raise LoginRequired(f"{message}: run `{_renewal(login)}`")
         if response.status >= 500:
-            raise Unavailable(message)
-        raise Refused(response.status, message)
+            raise Unavailable(message, reason=reason or {500: "unknown", 501: "unsupported"}.get(response.status, ""))
+        raise Refused(response.status, message, reason=reason)
+
+
+def _reason(failures: Iterable[Exception]) -> str:
+    """Returns why a request has failed at all masters. The leader's own refusal says more than a follower's, and that more than silence."""
+    reasons = [e.reason if isinstance(e, _Elsewhere | _Failed) else "no_master" for e in failures]
+    return min(reasons, key=lambda reason: {"no_leader": 1, "no_master": 2}.get(reason, 0))
 
 
 def _connect(login: Login, address: str) -> Connection:
     try:
         return Connection(login, address)
     except OSError as e:
-        raise _Elsewhere(e) from e
+        raise _Elsewhere(e, "no_master") from e
 
 
 def _read_exactly(response: Response, length: int) -> bytes:
@@ -186,7 +203,7 @@ def _read(response: Response) -> bytes:
     with response:
         data = response.read(MAX_ANSWER_BYTES + 1)
         if len(data) > MAX_ANSWER_BYTES:
-            raise Error(f"the answer has more than {MAX_ANSWER_BYTES >> 20} MiB: ask for less")
+            raise Error(f"the answer has more than {MAX_ANSWER_BYTES >> 20} MiB: ask for less", reason="exhausted")
         if response.length:
             raise http.client.IncompleteRead(b"", response.length)
         response.release()
