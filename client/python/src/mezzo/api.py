@@ -551,7 +551,7 @@ class ExportTargets(TypedDict):
     targets: NotRequired[list[str] | None]
 
 
-FailureReason: TypeAlias = 'Literal["invalid", "forbidden", "not_found", "exists", "conflict", "exhausted", "unavailable", "unsupported", "corrupt", "unauthenticated", "untrusted", "no_master", "no_leader", "uncertain", "unconfirmed", "failed", "differs", "interrupted", "unknown"]'
+FailureReason: TypeAlias = 'Literal["invalid", "forbidden", "not_found", "exists", "conflict", "exhausted", "unavailable", "unsupported", "corrupt", "unauthenticated", "no_master", "no_leader", "uncertain", "unconfirmed", "failed", "timeout", "interrupted", "unknown"]'
 
 
 class FrameworkstateState(TypedDict):
