@@ -221,9 +221,16 @@ groups:
   - name: mezzo-sites
     rules:
       - alert: MezzoSiteErrors
+        # Unless its job has copies=none, each master repeats the agents' counters. The most complete of these sources counts.
         expr: |
-          (sum by (team, project, service, host) (increase(mezzo_site_requests_total{code=~"5.."}[5m])) >= 5)
-          / sum by (team, project, service, host) (increase(mezzo_site_requests_total[5m])) > 0.05
+          (max by (team, project, service, host) (
+            sum by (team, project, service, host) (increase(mezzo_site_requests_total{job!="mezzo-services",code=~"5.."}[5m]))
+            or sum by (team, project, service, host, instance) (increase(mezzo_site_requests_total{job="mezzo-services",code=~"5.."}[5m]))
+          ) >= 5)
+          / max by (team, project, service, host) (
+            sum by (team, project, service, host) (increase(mezzo_site_requests_total{job!="mezzo-services"}[5m]))
+            or sum by (team, project, service, host, instance) (increase(mezzo_site_requests_total{job="mezzo-services"}[5m]))
+          ) > 0.05
         for: 2m
         labels: {severity: critical}
         annotations:

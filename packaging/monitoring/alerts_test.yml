@@ -529,6 +529,23 @@ tests:
             exp_annotations:
               summary: "shop.example of team eng answers more than 5% of its requests with a status of 5xx."
               description: "`mezzo logs shop/web --team eng --tail 50` shows its output, and `mezzo releases shop --team eng` what has changed."
+  # Without copies=none, each master repeats each agent's counters. A request still counts once, also if its agent is not scraped.
+  - interval: 1m
+    input_series:
+      - {series: 'mezzo_site_requests_total{job="mezzo-agent",instance="a1",team="eng",project="shop",service="web",host="quiet.example",code="500"}', values: 0x8 3x60}
+      - {series: 'mezzo_site_requests_total{job="mezzo-services",instance="m1",agent_id="1",team="eng",project="shop",service="web",host="quiet.example",code="500"}', values: 0x8 3x60}
+      - {series: 'mezzo_site_requests_total{job="mezzo-services",instance="m2",agent_id="1",team="eng",project="shop",service="web",host="quiet.example",code="500"}', values: 0x8 3x60}
+      - {series: 'mezzo_site_requests_total{job="mezzo-agent",instance="a1",team="eng",project="shop",service="web",host="shop.example",code="500"}', values: 0x8 3x60}
+      - {series: 'mezzo_site_requests_total{job="mezzo-services",instance="m1",agent_id="1",team="eng",project="shop",service="web",host="shop.example",code="500"}', values: 0x8 3x60}
+      - {series: 'mezzo_site_requests_total{job="mezzo-services",instance="m1",agent_id="2",team="eng",project="shop",service="web",host="shop.example",code="500"}', values: 0x8 3x60}
+    alert_rule_test:
+      - alertname: MezzoSiteErrors
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {team: "eng", project: "shop", service: "web", host: "shop.example", severity: "critical"}
+            exp_annotations:
+              summary: "shop.example of team eng answers more than 5% of its requests with a status of 5xx."
+              description: "`mezzo logs shop/web --team eng --tail 50` shows its output, and `mezzo releases shop --team eng` what has changed."
   - interval: 1m
     input_series:
       - {series: 'mezzo_site_request_duration_seconds_bucket{team="eng",project="shop",service="web",host="shop.example",le="2.5"}', values: 0+85x60}
