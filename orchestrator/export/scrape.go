@@ -5,6 +5,7 @@ import (
 
 	api "mezzo/api/mezzo/services"
 	"mezzo/api/mezzo/web"
+	"mezzo/internal/prom"
 )
 
 // This file lists the targets that Prometheus scrapes through an agent or a master. Prometheus sends its credentials to each of them,
@@ -35,6 +36,20 @@ func UnknownTeam(team, addr string) Targets {
 	return Targets{Targets: []string{addr}, Labels: map[string]string{
 		"__metrics_path__": api.ScrapePath, "__param_" + api.UnplacedParameter: "true", "instance": team, "team": team,
 	}}
+}
+
+// TargetMetrics returns a series for each replica that is a target now. Prometheus keeps the last list of a dead master, and only these
+// series tell a replica that is down from one that was removed since.
+func TargetMetrics(replicas []api.ScrapedReplica) (series []prom.Series) {
+	for _, r := range replicas {
+		// An omitted series would silence an alert. There are only as many as the list of targets has entries.
+		series = append(series, prom.Series{
+			Name: "mezzo_replica_scrape_target", Kind: prom.Gauge, Help: "1 for each replica in the current list of scrape targets",
+			Labels: prom.Labels{"team": r.Team, "project": r.Project, "service": r.Service, "replica": strconv.Itoa(r.Number)},
+			Value:  1, Owner: r.Team, Bounded: true,
+		})
+	}
+	return series
 }
 
 func replicaTarget(n api.ReplicaName, addr, path string) Targets {

@@ -65,16 +65,18 @@ func (h *handler) serveMetrics(w http.ResponseWriter, r *http.Request) (any, err
 		projects []api.Project
 		runs     []api.Run
 		volumes  []api.Volume
+		scraped  []api.ScrapedReplica
 	}
 	parts, missing, err := view(h, r, func(one tenant.View, scope api.Scope) []state {
-		return []state{{one.Projects(scope), one.Runs(scope), one.Volumes(scope)}}
+		return []state{{one.Projects(scope), one.Runs(scope), one.Volumes(scope), one.ScrapedReplicasIn(scope)}}
 	})
 	if err != nil {
 		return nil, err
 	}
 	var all state
 	for _, p := range parts {
-		all = state{append(all.projects, p.projects...), append(all.runs, p.runs...), append(all.volumes, p.volumes...)}
+		all.projects, all.runs = append(all.projects, p.projects...), append(all.runs, p.runs...)
+		all.volumes, all.scraped = append(all.volumes, p.volumes...), append(all.scraped, p.scraped...)
 	}
 	h.Observer.AddSizes(all.volumes)
 	list, err := h.sitesOf(r)
@@ -82,7 +84,7 @@ func (h *handler) serveMetrics(w http.ResponseWriter, r *http.Request) (any, err
 		return nil, err
 	}
 	series := slices.Concat(export.Metrics(all.projects, all.runs), export.VolumeMetrics(all.volumes), export.UnknownMetrics(missing),
-		export.SiteMetrics(all.projects, list.Proxies))
+		export.SiteMetrics(all.projects, list.Proxies), export.TargetMetrics(all.scraped))
 	if wantsCopies(r) {
 		series = append(series, export.CopiedSiteCounters(all.projects, list.Proxies, h.Names.RequestsByAgent)...)
 	}

@@ -1,6 +1,11 @@
 package tenant
 
-import api "mezzo/api/mezzo/services"
+import (
+	"cmp"
+	"slices"
+
+	api "mezzo/api/mezzo/services"
+)
 
 // ScrapedReplicas returns the team's replicas that declare metrics.
 func (v View) ScrapedReplicas() []api.ScrapedReplica {
@@ -9,6 +14,13 @@ func (v View) ScrapedReplicas() []api.ScrapedReplica {
 		all[i].Team = v.t.team
 	}
 	return all
+}
+
+// ScrapedReplicasIn returns those of ScrapedReplicas that a scope selects.
+func (v View) ScrapedReplicasIn(scope api.Scope) []api.ScrapedReplica {
+	return slices.DeleteFunc(v.ScrapedReplicas(), func(r api.ScrapedReplica) bool {
+		return cmp.Or(scope.Project, r.Project) != r.Project || cmp.Or(scope.Service, r.Service) != r.Service
+	})
 }
 
 // AgentOfReplica returns the ID of the agent at which one of the team's replicas is scraped, or "" if there is none.

@@ -118,6 +118,12 @@ func TestTwoTeams(t *testing.T) {
 			p.await(`min_over_time(up{team="shop",service="web",replica="1"}[5s])`, "shop/app/web.1 1") // no old target shares the series
 		}
 
+		// The dead leader's list still has the replica that is removed now.
+		blog.Succeeds("mezzo down big")
+		for _, p := range both {
+			p.await(pageAlert(t), "blog/app/closed.1 0", "blog/app/hung.1 0", "blog/app/machine.1 0", "blog/app/neighbour.1 0", "shop/app/hosted.1 0")
+		}
+
 		agent.Kill()
 		for _, p := range both {
 			p.await(`max by (team, project, service, replica) (up{team="blog",service="web"})`, "blog/app/web.1 0")
@@ -126,6 +132,17 @@ func TestTwoTeams(t *testing.T) {
 			t.Error("a scrape has reached a port of the machine")
 		}
 	})
+}
+
+// pageAlert returns the query that docs/operation/scraping.md recommends as an alert.
+func pageAlert(t *testing.T) string {
+	page, err := os.ReadFile("../../../docs/operation/scraping.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, query, _ := strings.Cut(string(page), "on this:\n\n")
+	query, _, _ = strings.Cut(query, "\n\n")
+	return query
 }
 
 // testPermission checks what accounts get at the agent, at the leader, and through a follower.
