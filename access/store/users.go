@@ -58,6 +58,7 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 	var (
 		change directory.Change
 		answer accounts.Secret
+		joins  []audit.Action // so that the trail of a team has all its new members
 		err    error
 	)
 	what := audit.Do(c.Do, "account", c.Name)
@@ -74,6 +75,7 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 		what = what.With("access", l.Level).With("teams", answer.Teams).With("certificate", c.Certificate).With("reuse", c.Reuse)
 		for _, team := range answer.Teams {
 			change = directory.All(change, directory.Join(team, c.Name))
+			joins = append(joins, audit.Do(accounts.Join, "team", team).In(team).With("members", c.Name))
 		}
 		if !c.Reuse {
 			change = directory.All(directory.CheckNewLogin(c.Name, l.Level), change)
@@ -99,13 +101,13 @@ func (a *API) ChangeUser(w http.ResponseWriter, r *http.Request) {
 		what = what.With("unix_user", c.UnixUser)
 	}
 	if err == nil {
-		err = a.change(r, change, what)
+		err = a.change(r, change, append([]audit.Action{what}, joins...)...)
 	}
 	respond(w, answer, err)
 }
 
 // change applies a caller's change, and records it in the audit trail.
-func (a *API) change(r *http.Request, c directory.Change, what audit.Action) error {
+func (a *API) change(r *http.Request, c directory.Change, what ...audit.Action) error {
 	ifCurrent := func(next *directory.State) error {
 		// The change just before this one may have ended the caller's login, and with it the request's context.
 		if err := context.Cause(r.Context()); err != nil {
@@ -119,7 +121,7 @@ func (a *API) change(r *http.Request, c directory.Change, what audit.Action) err
 	if err := a.store.change(ctx, ifCurrent); err != nil {
 		return err
 	}
-	a.guard.Audit(r, what)
+	a.guard.Audit(r, what...)
 	return nil
 }
 

@@ -19,6 +19,13 @@ import (
 	"mezzo/api/mezzo/teams"
 )
 
+// Cluster looks up the objects that calls to the master name only by ID.
+type Cluster interface {
+	access.Cluster
+	// NameOfTask returns the name of a task, and its project if it belongs to a service. Both are empty if there is no such task.
+	NameOfTask(ids.FrameworkID, ids.TaskID) (name, project string)
+}
+
 // Owned returns a with the team that has a principal. Another principal becomes the detail "owner".
 func Owned(a audit.Action, principal string) audit.Action {
 	if team := teams.Of(principal); team != "" {
@@ -29,7 +36,7 @@ func Owned(a audit.Action, principal string) audit.Action {
 
 // OfMasterCall describes a call of the master's operator API, with one action for each object. It returns nil for a call that changes
 // nothing. Call it before the change, which may remove a name that it looks up.
-func OfMasterCall(call *master.Call, cluster access.Cluster, policy *access.Policy) (all []audit.Action) {
+func OfMasterCall(call *master.Call, cluster Cluster, policy *access.Policy) (all []audit.Action) {
 	role := func(verb, kind, name string) audit.Action {
 		if policy.HasTeam(name) {
 			return audit.Do(verb, kind, name).In(name)
@@ -77,7 +84,8 @@ func OfMasterCall(call *master.Call, cluster access.Cluster, policy *access.Poli
 	case master.Call_KILL_TASK:
 		c := call.GetKillTask()
 		a := audit.Do("kill", "task", c.GetTaskId().GetValue()).With("framework", c.GetFrameworkId().GetValue())
-		return one(ofFramework(a, c.GetFrameworkId()))
+		name, project := cluster.NameOfTask(ids.FrameworkID(c.GetFrameworkId().GetValue()), ids.TaskID(c.GetTaskId().GetValue()))
+		return one(ofFramework(a.With("task_name", name).With("project", project), c.GetFrameworkId()))
 	case master.Call_TEARDOWN:
 		id := call.GetTeardown().GetFrameworkId()
 		return one(ofFramework(audit.Do("teardown", "framework", id.GetValue()), id))

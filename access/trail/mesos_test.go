@@ -17,6 +17,10 @@ type cluster struct{}
 func (cluster) Framework(ids.FrameworkID) (user, principal string) { return "", "team:shop" }
 func (cluster) Hostname(ids.AgentID) string                        { return "h1" }
 
+func (cluster) NameOfTask(ids.FrameworkID, ids.TaskID) (name, project string) {
+	return "blog/web", "blog"
+}
+
 // TestEveryChangeIsDescribed fails for a new call of the operator API that is no read, until OfMasterCall knows it.
 func TestEveryChangeIsDescribed(t *testing.T) {
 	bodies := map[string]string{
@@ -29,7 +33,8 @@ func TestEveryChangeIsDescribed(t *testing.T) {
 	}
 	want := map[string]string{
 		"UPDATE_QUOTA": "set quota r  limit=cpus:0.5;mem:2000000", "UPDATE_WEIGHTS": "set weight r  weight=3",
-		"PUT_SECRETS": "put variable blog/KEY shop", "DRAIN_AGENT": "drain agent h1  id=a1", "KILL_TASK": "kill task t shop framework=f",
+		"PUT_SECRETS": "put variable blog/KEY shop", "DRAIN_AGENT": "drain agent h1  id=a1",
+		"KILL_TASK": "kill task t shop framework=f project=blog task_name=blog/web",
 	}
 	for number, name := range master.Call_Type_name {
 		call := &master.Call{Type: master.Call_Type(number).Enum()}

@@ -7,6 +7,7 @@ import (
 
 	"mezzo/api/errs"
 	"mezzo/api/mesos/ids"
+	"mezzo/api/mesos/labels"
 	v1 "mezzo/api/mesos/v1"
 	"mezzo/api/mesos/v1/scheduler"
 	"mezzo/api/wire/link"
@@ -205,6 +206,17 @@ func (c *Core) kill(f *framework.Member, call *scheduler.Call_Kill) {
 	}
 	// The message names no scheduler, because the owner of a service or a run reads it too and knows of none.
 	c.killTask(t, workload.Kill{Policy: call.GetKillPolicy(), Message: "Killed to stop or replace it"})
+}
+
+// NameOfTask returns the name of a task, and its project if it belongs to a service. Both are empty if there is no such task.
+func (c *Core) NameOfTask(owner ids.FrameworkID, id ids.TaskID) (name, project string) {
+	if f := c.frameworks.Get(owner); f != nil {
+		if t := f.Work.Task(id); t != nil {
+			name = t.Info.GetName()
+			project, _ = labels.ServiceOf(name, t.Info.GetLabels())
+		}
+	}
+	return name, project
 }
 
 func (c *Core) killByOperator(ev KillTask) error {

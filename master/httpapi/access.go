@@ -100,6 +100,12 @@ func (c *clusterLookup) Hostname(id ids.AgentID) (hostname string) {
 	return hostname
 }
 
+// NameOfTask implements trail.Cluster.
+func (c *clusterLookup) NameOfTask(owner ids.FrameworkID, id ids.TaskID) (name, project string) {
+	c.inspect(func(state *core.Core) { name, project = state.NameOfTask(owner, id) })
+	return name, project
+}
+
 // inspect runs the function on the loop and waits for it, unless an earlier lookup failed.
 func (c *clusterLookup) inspect(read func(*core.Core)) {
 	if c.err == nil {

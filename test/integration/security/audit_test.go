@@ -89,6 +89,8 @@ func TestAuditTrail(t *testing.T) {
 
 	adm.Succeeds(t, "SECRET-e", "exec", "db", "echo", "SECRET-e")
 	adm.Must(t, "cp", "db:/bin/sleep", filepath.Join(dir, "copy"))
+	adm.Must(t, "kill", "db")
+	adm.Must(t, "user", "add", "eve", "--team=t1")
 	agent.Kill()
 	adm.Must(t, "team", "add", "last")
 	masters[leader].Kill()
@@ -106,6 +108,9 @@ func TestAuditTrail(t *testing.T) {
 	var lines strings.Builder
 	for _, e := range page.Entries {
 		fmt.Fprintln(&lines, e.Account, e.From, e.Team, e.Verb, e.Kind, e.Object, e.Outcome, e.DetailsText())
+		if strings.HasPrefix(e.Kind, "framework") {
+			t.Errorf("the trail has the scheduler's call %s", e.Verb)
+		}
 	}
 	for _, line := range append(want,
 		"adm 127.0.0.1  login account adm ok method=password", "bob 127.0.0.7  login account bob ok client=web",
@@ -113,12 +118,13 @@ func TestAuditTrail(t *testing.T) {
 		"bob 127.0.0.1 default set quota default denied limit=cpus:70", "adm 127.0.0.1 default set quota default ok limit=cpus:7",
 		"adm 127.0.0.1 default put secret password ok", "default exec task db-", "allowed program=echo task_name=db",
 		"allowed direction=out path=/bin/sleep", "adm 127.0.0.1 last add team last ok",
+		"t1 join team t1 ok members=eve",
 	) {
 		if !strings.Contains(lines.String(), line) {
 			t.Errorf("the trail lacks %q", line)
 		}
 	}
-	for _, unwanted := range []string{"SECRET", "team:", "framework", "forged"} {
+	for _, unwanted := range []string{"SECRET", "team:", "forged"} {
 		if strings.Contains(text, unwanted) {
 			t.Errorf("the trail contains %q", unwanted)
 		}
@@ -128,5 +134,8 @@ func TestAuditTrail(t *testing.T) {
 	}
 	if out := adm.Must(t, "audit", "db", "--team=default", "--user=adm", "--verb=exec", "--since=1h"); strings.Count(out, "\n") != 1 {
 		t.Errorf("want a heading and one entry:\n%s", out)
+	}
+	if out := adm.Must(t, "audit", "db", "--verb=kill", "--kind=task"); !strings.Contains(out, "task_name=db") {
+		t.Errorf("the task's name does not find its kill:\n%s", out)
 	}
 }
