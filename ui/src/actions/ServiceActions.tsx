@@ -2,7 +2,7 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { useAnswer } from "../api/answer";
 import { ApiError, messageOf, post } from "../api/http";
-import type { Change, Command, Plan, Project } from "../api/services";
+import type { Change, Command, DataChoice, DataQuestion, Plan, Project } from "../api/services";
 import type { Caller } from "../api/types";
 import { Notice, Prose } from "../components";
 import { amounts, plural } from "../lib/format";
@@ -11,6 +11,7 @@ import { fullName, isJob, policyText, type Subject } from "../services/subject";
 import { useLiveTasks } from "../services/Usage";
 import { Action, Confirm } from "./Action";
 import { commandLine, type Flags } from "./commands";
+import { answerOf, dataFlags, Question, waysOf } from "./DataQuestions";
 import { useCommands } from "./offers";
 import { teamFlag, useMember } from "./permissions";
 import { freedText } from "./scale";
@@ -140,22 +141,29 @@ interface PlannedProps {
 
 /** Planned shows the master's plan for a command. The master refuses the command if the project has changed since that plan. */
 function Planned({ subject, me, label, command, words, name, flags, onClose, children }: PlannedProps) {
-  const body = { ...subject.scope, ...command };
+  // Answers count only for the command and the revision that the user gave them for.
+  const asked = JSON.stringify([command, subject.project.revision]);
+  const [latest, setLatest] = useState<{ asked: string; choice: DataChoice; questions: DataQuestion[] }>();
+  const given = latest?.asked === asked ? latest : undefined;
+  const choice = given?.choice ?? {};
+  const body = { ...subject.scope, ...command, data: given?.choice };
   const answer = useAnswer(JSON.stringify([body, subject.project.revision]), async () =>
     command ? post<Plan>("services/command", { ...body, dry_run: true }) : undefined,
   );
   const { data, error } = answer.pending ? { data: undefined, error: undefined } : answer; // never the plan of another command
   const changes = data?.changes?.filter((change) => change.action !== "unchanged") ?? [];
+  const questions = data?.questions ?? given?.questions ?? []; // they stay, so that the user can change an answer that is refused
+  const open = questions.find((question) => !answerOf(question, choice));
   const refuses = error instanceof ApiError && !error.transient;
   const obstacle = () => {
     if (!command) return "Enter a whole number.";
     if (error !== undefined) return refuses ? "The master would refuse this." : "There is no plan yet.";
     if (!data) return "Waiting for the leader's plan.";
-    if (data.questions?.length) return "Use the command, which asks about the data.";
+    if (open) return waysOf(open).length ? "Choose what happens to the data." : "The master would refuse this.";
     return changes.length === 0 ? "This would change nothing." : undefined;
   };
   const run = () => post("services/command", { ...body, if_revision: data?.revision, stop_first: data?.stop_first });
-  const line = commandLine(words, [name], { ...flags, team: teamFlag(me, subject.scope.team) });
+  const line = commandLine(words, [name], { ...flags, ...dataFlags(choice), team: teamFlag(me, subject.scope.team) });
   return (
     <Confirm
       title={`${label}: ${[subject.scope.project, subject.scope.service].filter(Boolean).join("/")}`}
@@ -169,10 +177,8 @@ function Planned({ subject, me, label, command, words, name, flags, onClose, chi
       {error !== undefined && (
         <Notice title={refuses ? "The master would refuse this" : "Still asking for the plan"}>{messageOf(error)}</Notice>
       )}
-      {data?.questions?.map(({ text }) => (
-        <Notice key={text} tone="bad" title="This changes data, so use the command, which asks">
-          {text}
-        </Notice>
+      {questions.map((question) => (
+        <Question key={question.text} {...{ question, choice }} onChange={(next) => setLatest({ asked, choice: next, questions })} />
       ))}
       {data?.warnings?.map((warning) => (
         <Notice key={warning}>{warning}</Notice>
