@@ -92,7 +92,12 @@ export function LogView({ sources, merged, name = "output", children }: Props) {
               </a>
             ))
           ) : (
-            <button type="button" disabled={!shown.length} onClick={() => save(name, shown, timed, merged)}>
+            <button
+              type="button"
+              disabled={!shown.length}
+              title={shown.length ? undefined : "There is no line to download."}
+              onClick={() => save(name, shown, timed, merged)}
+            >
               Download these lines
             </button>
           )}

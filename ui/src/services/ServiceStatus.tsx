@@ -5,12 +5,16 @@ import { Age, Notice, Prose, RowNote, Status, type Tone, toneOf } from "../compo
 import { count } from "../lib/format";
 
 /** troubleOf names what is wrong with a service whose state does not say it. */
-function troubleOf({ state, not_listening, ready, desired, last_outcome }: Service): string | undefined {
+export function troubleOf({ state, not_listening, ready, desired, last_outcome, overdue }: Service): string | undefined {
+  if (overdue) return "overdue";
   if (state === "degraded" && not_listening && ready >= desired) return "not listening";
   return state === "scheduled" && last_outcome === "failed" ? "last run failed" : undefined;
 }
 
-export const toneOfService = (service: Service): Tone => (troubleOf(service) ? "warn" : toneOf(service.state));
+export function toneOfService(service: Service): Tone {
+  if (service.overdue) return "bad";
+  return troubleOf(service) ? "warn" : toneOf(service.state);
+}
 
 /** urgency sorts the services that are down first, and then the others in trouble. */
 export const urgency = (service: Service) => (service.state === "down" ? -1 : ["bad", "warn"].indexOf(toneOfService(service)) >>> 0);

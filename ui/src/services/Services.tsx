@@ -5,7 +5,7 @@ import { type SectionProps, to } from "../lib/router";
 import { useTeam } from "../lib/team";
 import { ProjectPage } from "./ProjectPage";
 import { ServicePage } from "./ServicePage";
-import { maxOutageNotices, OutageNotice, readyText, ServiceName, ServiceStatus, urgency } from "./ServiceStatus";
+import { maxOutageNotices, OutageNotice, readyText, ServiceName, ServiceStatus, troubleOf, urgency } from "./ServiceStatus";
 import { SiteLinks, SiteNotices } from "./Sites";
 import { isJob } from "./subject";
 import { keyOf, useUsageColumns } from "./Usage";
@@ -151,7 +151,9 @@ function Rows({ jobs, columns }: { jobs: boolean; columns: Column<Row>[] }) {
                 },
                 { title: "Team", wide: true, cell: ({ project }) => project.team },
               ]}
-              text={({ project, service }) => [`${project.name}/${service.name}`, service.state, service.image, project.team].join(" ")}
+              text={({ project, service }) =>
+                [`${project.name}/${service.name}`, service.state, troubleOf(service), service.image, project.team].join(" ")
+              }
               rowKey={rowKey}
               rowHref={({ project, service }) => (jobs ? to.job : to.service)(project.team, project.name, service.name)}
               empty={!unknown_teams && empty}

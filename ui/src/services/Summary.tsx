@@ -42,7 +42,7 @@ export function Summary({ subject }: { subject: Subject }) {
 const titles: Record<string, string> = { waiting: "Why it waits", degraded: "Some replicas are not ready", failed: "It has failed" };
 
 function Why({ subject: { project, service, readable } }: { subject: Subject }) {
-  const { rollout, message, state, outage } = service;
+  const { rollout, message, state, outage, overdue } = service;
   // A service whose program keeps ending is in trouble whatever the exit code is.
   const troubled = !!service.failing || !!outage;
   const failures = (service.tasks ?? []).filter((task) => (troubled ? hasEnded : hasFailed)(task.state) && task.agent_id);
@@ -55,6 +55,7 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
   // Plain progress is part of the rollout's card.
   const progress = !isJob(service) && isRolling(service) && !service.failing && toneOf(state) === "busy";
   const tone = service.failing ? "bad" : toneOfService(service);
+  const title = service.failing && state !== "failed" ? "Its tasks fail" : titles[state];
   const undone = rollout?.outcome === "rolled_back" || state === "rolling_back";
   return (
     <>
@@ -72,8 +73,8 @@ function Why({ subject: { project, service, readable } }: { subject: Subject }) 
         </Notice>
       )}
       {message && !progress && !outage && (
-        <Notice tone={tone === "ok" ? "idle" : tone} title={service.failing && state !== "failed" ? "Its tasks fail" : titles[state]}>
-          <Prose text={forTeam(message, project.team)} />
+        <Notice tone={tone === "ok" ? "idle" : tone} title={overdue ? "It is overdue" : title}>
+          <Prose text={forTeam(overdue ? `${message}. Next: ${overdue.next}.` : message, project.team)} />
           {!undone && log}
         </Notice>
       )}

@@ -6,6 +6,8 @@ import type { SessionState } from "./session";
 import { splitWords } from "./words";
 import "./terminal.css";
 
+const ended = "The task does not run, so no new session can start.";
+
 /** Terminal runs a shell in a task for as long as it is shown. The command is never part of the address, so a link can't choose it. */
 export function Terminal({ task, running }: { task: TaskRef; running: boolean }) {
   const screen = useRef<HTMLDivElement>(null);
@@ -50,7 +52,7 @@ export function Terminal({ task, running }: { task: TaskRef; running: boolean })
           spellcheck={false}
           onInput={(e) => setTyped(e.currentTarget.value)}
         />
-        <button ref={button} type="submit" disabled={!running}>
+        <button ref={button} type="submit" disabled={!running} title={running ? undefined : ended}>
           New session
         </button>
         <span class="end" role="status">
@@ -60,7 +62,7 @@ export function Terminal({ task, running }: { task: TaskRef; running: boolean })
         </span>
       </form>
       {problem && <Notice title="The program was not started">{problem}</Notice>}
-      {!running && <Notice tone="idle">The task does not run, so no new session can start.</Notice>}
+      {!running && <Notice tone="idle">{ended}</Notice>}
       {state.phase === "failed" && (
         <Notice tone="bad" title="The terminal is closed">
           {state.problem}

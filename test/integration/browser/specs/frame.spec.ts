@@ -194,3 +194,21 @@ test("the overview and the list of agents show what is borrowed and idle, and wh
   await expect(page.getByRole("row", { name: "old" })).toContainText("lending off");
   await expect(page.getByRole("row", { name: "busy" })).not.toContainText("lending off");
 });
+
+test("an overdue job has that state, comes first, and says what to do", async ({ page, master }) => {
+  const job = { mode: "job", version: 1, state: "scheduled", last_outcome: "succeeded", size: { cpus: 0.1, mem_mb: 64 } };
+  const overdue = { since: new Date(), cause: "a run hangs", next: "run `mezzo describe shop/report`" };
+  const late = { ...job, name: "report", state: "running", overdue, message: "no run has succeeded since Monday" };
+  const show = (...services: object[]) => {
+    master.answers["/services"] = { projects: [{ team: "ann", name: "shop", framework_id: "f", services }] };
+  };
+  master.answers.me = { teams: ["ann"], may: [] };
+  show({ ...job, name: "backup" }, late);
+  await page.goto(`${master.url}#/services/ann/shop`);
+  await expect(page.locator(".page-title")).toContainText("overdue");
+  const first = page.getByRole("row").filter({ hasText: /report|backup/ }).first();
+  await expect(first).toContainText(/report.*overdue/);
+  show(late);
+  await first.getByRole("link").first().click();
+  await expect(page.getByRole("alert")).toContainText(/It is overdue.*since Monday\. Next: run mezzo describe shop\/report --team=ann/);
+});

@@ -66,6 +66,8 @@ test("replicas that end together are no crash loop, and keep their log when they
   await expect(page.getByRole("main")).toContainText("No replica runs");
   for (const slot of [1, 2, 3, 4]) await expect(page.getByRole("log").first()).toContainText(`web.${slot} last words`);
   expect(await mezzo("bob", "logs", `${project}/web`)).toContain("last words");
+  await page.getByRole("searchbox", { name: "Filter lines" }).first().fill("other words");
+  await expect(button(page, "Download these lines").first()).toHaveAccessibleDescription("There is no line to download.");
   await down(project);
 });
 
@@ -127,7 +129,7 @@ test("a terminal takes quoted arguments, and keeps its output when its task ends
   await expect(main).toContainText("Only a shell understands |");
 
   await mezzo("bob", "stop", `${project}/app`);
-  await expect(main).toContainText("no new session can start");
+  await expect(button(page, "New session")).toHaveAccessibleDescription(/no new session can start/);
   await expect(main).toContainText(output);
   await down(project);
 });
