@@ -48,6 +48,8 @@ type Found struct {
 //
 // An order to create is void once the agent has set that data aside: the new volume would be empty, and have the ID of the user's rows.
 //
+// The errors begin with their commands, because a service's status keeps only the beginning of a message.
+//
 // Errors: errs.NotFound if the data is missing; errs.Conflict if the volume has other data.
 func (p *Plan) CheckData(name string, found Found) error {
 	claim, claimed := p.Claims[name]
@@ -56,12 +58,12 @@ func (p *Plan) CheckData(name string, found Found) error {
 	case found.Exists && (want.ID == "" || want == found.Data):
 		return nil
 	case found.Exists:
-		return fmt.Errorf("volume %q has other data on this agent: it has %s, and the task needs %s; `mezzo volumes` lists the copies, "+
-			"`mezzo volumes use AGENT %s` takes one, and `mezzo volumes restore` brings back a snapshot: %w",
-			name, describeData(found.Data), describeData(want), name, errs.Conflict)
+		return fmt.Errorf("volume %q has other data on this agent; `mezzo volumes use %s %[1]s` takes it, `mezzo volumes restore %[1]s "+
+			"--replace` a snapshot; it has %[3]s, and the task needs %[4]s: %[5]w",
+			name, p.Spec.Labels[LabelAgent], describeData(found.Data), describeData(want), errs.Conflict)
 	case claimed && !claim.Create, slices.Contains(p.ExistingVolumes, name), want.ID != "" && slices.Contains(found.Retained, want.ID):
-		return fmt.Errorf("volume %q is missing on this agent, and the task must not start with an empty one; `mezzo volumes` lists the "+
-			"copies: take one with `mezzo volumes use AGENT %s`, restore it, or remove it with `mezzo volumes rm`: %w", name, name, errs.NotFound)
+		return fmt.Errorf("volume %q is missing on this agent; `mezzo volumes restore %[1]s --replace` brings back a snapshot, and "+
+			"`mezzo volumes` lists the copies; the task must not start with an empty one: %[2]w", name, errs.NotFound)
 	}
 	return nil
 }

@@ -66,7 +66,8 @@ func (c *Change) askAboutSnapshots() {
 			case len(found) == 1:
 				c.Note("%s gets the data that %s has in volume %s", c.title(row), found[0].At.Host, shown)
 			case len(found) > 1:
-				c.Warn("%s will wait: several agents have a volume %s; choose one with `mezzo volumes use AGENT %[2]s`", c.title(row), shown)
+				c.Warn("%s will wait: several agents have a volume %s; choose one, as in `mezzo volumes use %[3]s %[2]s`",
+					c.title(row), shown, found[0].At.Host)
 			case c.Volumes.UnseenCopy(row.Name) != "":
 				c.asked[row.Name] = true
 				c.askToStartEmpty(row.Service, row.Name, describeUnseen(c.title(row), shown, c.Volumes.UnseenCopy(row.Name)))

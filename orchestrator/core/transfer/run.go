@@ -406,7 +406,7 @@ func (r run) resume() {
 		if name := t.Items[0].title(); t.Kind == api.Move {
 			why += fmt.Sprintf(". `mezzo volumes move %s %s` takes the data back", name, t.From.Host)
 		} else if t.From.Agent != "" && t.Kind != api.Recover {
-			why += fmt.Sprintf(". An admin can get the replaced data back with `mezzo volumes return %s --team TEAM`", name)
+			why += fmt.Sprintf(". An admin can get the replaced data back with `mezzo volumes return %s`", name)
 		}
 		r.end(api.Aborted, why)
 	default:
