@@ -45,7 +45,7 @@ func load(d cmdutil.Deps, name string) (*file, error) {
 		text, err = readFile(name, maxFileBytes)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, failure.NotFound.Errorf("there is no file %s; an admin gets that of a cluster with `mezzo export`", name)
+		return nil, failure.Invalid.Errorf("there is no file %s; an admin gets that of a cluster with `mezzo export`", name)
 	} else if err != nil {
 		return nil, failure.Invalid.Errorf("read %s: %w", f.place(0), err)
 	}
@@ -127,7 +127,9 @@ func (f *file) readSecret(d cmdutil.Deps, s *clusterspec.Secret) error {
 	text := d.Env(s.Env)
 	if s.File != "" {
 		path := s.File
-		if !filepath.IsAbs(path) {
+		if rest, isInHome := strings.CutPrefix(path, "~/"); isInHome && d.Env("HOME") != "" {
+			path = filepath.Join(d.Env("HOME"), rest)
+		} else if !filepath.IsAbs(path) {
 			path = filepath.Join(filepath.Dir(f.name), path)
 		}
 		var err error

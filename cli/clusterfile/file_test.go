@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
+	"mezzo/api/mezzo/failure"
 	"mezzo/cli/internal/cmdutil"
 )
 
@@ -28,6 +29,8 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		{good, "\n", "line 3: the file secret is empty"},
 		{good, "a\nb\n", "line 3: the secret in secret must be one line"},
 		{"accounts:\n\tann:\n", "x", "line 2: it is indented with a tab"},
+		{"teams:\n  a:\n\u00a0\u00a0  weight: 2\n  b:\n", "x", "line 3: it is indented with a no-break space"},
+		{strings.Replace(good, "file: ", "file: ~/", 1), "x", "got x."},
 		{good + "---\nteams:\n", "x", "line 5: a second document"},
 		{"# nothing\n", "x", "the file is empty"},
 	} {
@@ -37,7 +40,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		d := cmdutil.Deps{Env: func(string) string { return "" }}
+		d := cmdutil.Deps{Env: func(name string) string { return map[string]string{"HOME": dir}[name] }}
 		f, err := load(d, filepath.Join(dir, "cluster.yaml"))
 		if err == nil {
 			err = f.readSecrets(d, true)
@@ -49,6 +52,12 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		if !strings.Contains(got, row.want) {
 			t.Errorf("%q with the secret %q: %s, want %s", row.file, row.secret, got, row.want)
 		}
+	}
+}
+
+func TestMissingFileIsInvalid(t *testing.T) {
+	if _, err := load(cmdutil.Deps{}, filepath.Join(t.TempDir(), "cluster.yaml")); failure.Of(err) != failure.Invalid {
+		t.Errorf("%v has the reason %s", err, failure.Of(err))
 	}
 }
 

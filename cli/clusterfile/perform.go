@@ -44,8 +44,9 @@ func (p *performer) perform(ctx context.Context, s *clusterspec.Step) (err error
 		err = p.changeTeam(ctx, s.Team)
 	case s.Rule != nil:
 		var answer accounts.RuleAnswer
-		err = p.change(ctx, "/acls", s.Rule, &answer)
-		p.warnings = append(p.warnings, answer.Warnings...)
+		if err = p.change(ctx, "/acls", s.Rule, &answer); !s.PrecedesAccount() { // The leader would warn that the account is missing.
+			p.warnings = append(p.warnings, answer.Warnings...)
+		}
 	case s.Quotas != nil:
 		_, err = p.op.Call(ctx, quotaCall(s.Quotas))
 	case s.Weights != nil:

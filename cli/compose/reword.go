@@ -130,7 +130,10 @@ func ExplainSyntax(err *yaml.LoadError, lines []string) (line int, problem strin
 	}
 	indent := source[:len(source)-len(strings.TrimLeft(source, " \t"))]
 	has := func(part string) bool { return strings.Contains(err.ContextMsg+": "+err.Message, part) }
-	switch {
+	hasHardSpace := func(text string) bool { return strings.HasPrefix(strings.TrimLeft(text, " "), "\u00a0") }
+	switch hard := slices.IndexFunc(lines[:min(line, len(lines))], hasHardSpace); {
+	case hard >= 0:
+		return hard + 1, "it is indented with a no-break space, as in text copied from a web page; YAML allows only plain spaces"
 	case has("tab character"), has("cannot start any token") && strings.Contains(indent, "\t"):
 		return line, "it is indented with a tab; YAML allows only spaces"
 	case has("cannot start any token"):

@@ -174,6 +174,8 @@ func (p *planner) changeRule(c *Change, key RuleKey, do string, grants bool) {
 	account := p.changes[[2]string{"account", key.Principal}]
 	mayHitCaller := slices.Contains([]string{access.Everyone, p.have.Caller.Principal, p.have.Caller.LocalUser}, key.Principal)
 	switch {
+	case do == accounts.Remove && grants && account != nil && account.Action == Remove:
+		when = forgetDenials
 	case grants:
 		when = grantRules
 	case account != nil && account.Action == Create:

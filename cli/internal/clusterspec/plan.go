@@ -65,6 +65,9 @@ type Step struct {
 	Repository      *repository.Change          // of the bucket, the recovery key or the schedule
 }
 
+// PrecedesAccount reports whether s adds a rule for an account that a later step creates.
+func (s *Step) PrecedesAccount() bool { return s.phase == restrictNew }
+
 // phase orders the steps. All steps that give a permission come before all that take one away, so that whoever is an admin both
 // before and after a plan is one after each of its steps.
 type phase int
@@ -78,6 +81,7 @@ const (
 	join                 // after the accounts
 	revoke               // rules, locks, levels and memberships
 	removeAccounts       // after they have left their teams
+	forgetDenials        // those of the removed accounts, which must not gain anything in their last moments
 	removeTeams          // after their rules and quotas, which a repeated run would not find without the team
 	setBackups           // This and the next two depend on other servers, whose failure must not hold up a revocation.
 	removeWebhooks       // makes room for others

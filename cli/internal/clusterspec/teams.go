@@ -120,6 +120,7 @@ func (p *planner) members(name string, want, have *Team) {
 		p.checkMember(member, want.Members[member])
 		if _, isMember := have.Members[member]; !isMember {
 			joining = append(joining, member)
+			p.askIfMistyped(name, member)
 		}
 	}
 	for _, member := range sortedKeys(have.Members) {
@@ -160,6 +161,17 @@ func (p *planner) checkMember(name string, line int) {
 		p.refuse(line, failure.Invalid, "%s is a member here, but --prune would remove that account: list it under accounts", name)
 	case !maySignOn(name):
 		p.refuse(line, failure.NotFound, "there is no account %.80q: list it under accounts", name)
+	}
+}
+
+// askIfMistyped asks about a joining group or person whose name looks like a slip, because only the identity provider could confirm it.
+func (p *planner) askIfMistyped(team, member string) {
+	switch {
+	case p.accountAfter(member).Local:
+	case strings.ContainsAny(member, "“”‘{"):
+		p.ask("team %s would get %.80q as it is written; the file knows no variables and no curly quotes", team, member)
+	case !isGroup(member) && strings.ContainsAny(member, " ,;"):
+		p.ask("team %s would get %.80q as one member; a list looks like [a, b]", team, member)
 	}
 }
 

@@ -202,6 +202,12 @@ func testPrune(t *testing.T, c cluster, file string, receiver *chat) {
 		t.Errorf("after --prune, the cluster has\n%s", got)
 	}
 	apply(t, c.root, false, file, "--prune")
+
+	const restricted = "accounts: {intern: }\npermissions: [{deny: intern, action: run_tasks}]"
+	if out := c.root.Typing(restricted).Must(t, "apply", "-o", "json", "-"); strings.Contains(out, "warnings") {
+		t.Errorf("a new account with a denial gives a warning:\n%s", out)
+	}
+	apply(t, c.root, true, file, "--prune")
 }
 
 // TestGroups checks that a person has the team of a group while the provider says so, and while the file does.
