@@ -57,7 +57,11 @@ func listCommand(d cmdutil.Deps) *cobra.Command {
 		case o.JSON():
 			return op.PrintAny(list)
 		case len(list.Sites) == 0:
-			op.Progress("no sites; give a service a host name with x-mezzo.https, as docs/guides/https.md shows")
+			if all, err := op.Client.Sites(ctx, services.AllTeams); err == nil && len(all.Sites) > 0 {
+				op.Progress("this team has no sites; --all lists those of other teams")
+			} else {
+				op.Progress("no sites; give a service a host name with x-mezzo.https, as docs/guides/https.md shows")
+			}
 			return nil
 		}
 		severalTeams := slices.ContainsFunc(list.Sites, func(s sites.Site) bool { return s.Team != list.Sites[0].Team })

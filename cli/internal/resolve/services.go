@@ -186,8 +186,12 @@ func (c *Catalog) Find(ref string) (Selection, error) {
 	return AtMostOne("service", ref, found, names)
 }
 
-// NotUpError returns the ErrUnknown for a project that the current team lacks.
+// NotUpError returns the ErrUnknown for a project that the current team lacks, or an errs.Invalid for a PROJECT/SERVICE in its place.
 func NotUpError(project string) error {
+	if name, _, isService := strings.Cut(project, "/"); isService && name != "" {
+		return failure.Invalid.Errorf("name only the project %s here; `mezzo describe %s` shows one service",
+			output.ShellWord(name), output.ShellWord(project))
+	}
 	return &unknownError{fmt.Sprintf("project %s is not up; `mezzo services` lists those that are", project)}
 }
 

@@ -126,6 +126,7 @@ func TestNamesAcrossTeams(t *testing.T) {
 	t.Run("current team", c.testCurrentTeam)
 	t.Run("operator", c.testOperator)
 	t.Run("alerts", c.testAlerts)
+	t.Run("sites", c.testSites)
 	for line, want := range namesLines(namesChanges) {
 		c.checkHidden(t, line)
 		commands := c.refused(t, c.ada, line)
@@ -283,6 +284,8 @@ func (c *namesCluster) testCurrentTeam(t *testing.T) {
 	c.want(t, c.ada, "kill "+ofAlpha, "belongs to team alpha")
 	c.want(t, c.ann, "queue "+ofAlpha, "KILLED")
 	c.want(t, c.ada, "variables -p shop --team default -o json", `"variables": []`)
+	c.want(t, c.ann, "services shop/db", "name only the project shop")
+	c.want(t, c.ada, "releases shop/db", "name only the project shop")
 	c.want(t, c.ada, "releases nowhere", "project nowhere is not up")
 }
 
@@ -322,4 +325,15 @@ func (c *namesCluster) testAlerts(t *testing.T) {
 		return strings.Contains(root.must(t, c.master+"/views/attention", ""), command)
 	})
 	c.must(t, c.olga, strings.Trim(command, "`"))
+}
+
+// testSites looks for a host name of team alpha from other teams.
+func (c *namesCluster) testSites(t *testing.T) {
+	writeFile(t, filepath.Join(c.dir, "site.yaml"),
+		`{name: www, services: {front: {image: "upload://box", command: ["true"], scale: 0, x-mezzo: {https: "www.localhost:80"}}}}`)
+	c.must(t, c.ada, "mezzo acl allow team:alpha publish_hosts www.localhost")
+	c.must(t, c.ann, "mezzo up -d -f site.yaml")
+	c.want(t, c.ada, "sites", "--all lists those of other teams")
+	c.want(t, c.bob, "sites", "no sites; give")
+	c.want(t, c.ada, "sites certificate www.localhost --remove", "--remove --team alpha")
 }
