@@ -56,7 +56,7 @@ func Command(d cmdutil.Deps) *cobra.Command {
 		ValidArgsFunction: cmdutil.CompleteArguments(d, 1, resolve.TaskIDs(true /* includeEnded */)),
 	}
 	return cmdutil.OperatorCommand(d, cmd, func(ctx context.Context, op *cmdutil.Operator, o *cmdutil.Options, args []string) error {
-		x := describer{d: d, op: op, json: o.JSON()}
+		x := describer{d: d, op: op, json: o.JSON(), teamFlag: o.Team != ""}
 		wanted, ref := describeKinds, args[len(args)-1]
 		var found *views.Lookup // nil if the user has named the kind
 		var err error
@@ -111,6 +111,8 @@ type describer struct {
 	d    cmdutil.Deps
 	op   *cmdutil.Operator
 	json bool
+	// teamFlag is set if the command has got --team, so that the commands in its messages need that flag too.
+	teamFlag bool
 }
 
 // description is the output of `mezzo describe`: a list of "Name: value" facts, then blocks of text,

@@ -36,6 +36,9 @@ func (x *describer) service(ctx context.Context, sel resolve.Selection) error {
 	if err := resolve.AddJobTasks(ctx, x.op, sel.Project); err != nil {
 		return err
 	}
+	if x.teamFlag && !x.json {
+		output.AddTeamFlags(sel.Project)
+	}
 	switch {
 	case sel.Service == nil && x.json:
 		return x.op.PrintAny(sel.Project)

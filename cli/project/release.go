@@ -11,6 +11,7 @@ import (
 
 	"mezzo/api/mezzo/failure"
 	"mezzo/api/mezzo/services"
+	"mezzo/api/mezzo/teams"
 	"mezzo/api/readable"
 	"mezzo/cli/internal/cmdutil"
 	"mezzo/cli/internal/output"
@@ -50,6 +51,11 @@ func ReleasesCommand(d cmdutil.Deps) *cobra.Command {
 		case len(list.Releases) == 0:
 			op.Progress("no releases; `mezzo up` makes one from a Compose file")
 			return nil
+		}
+		for _, r := range list.Releases {
+			if r.Failure != nil && (o.Team != "" || list.NoTeam) {
+				r.Failure.Next = teams.AddFlag(r.Failure.Next, r.Team)
+			}
 		}
 		return printReleases(d, list.Releases)
 	})

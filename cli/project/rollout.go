@@ -70,6 +70,9 @@ func (w *waitFlags) finish(ctx context.Context, d cmdutil.Deps, op *cmdutil.Oper
 				r.project.Services[i].Message = "" // it is on the screen already
 			}
 		}
+		if op.Flags.Team != "" {
+			output.AddTeamFlags(r.project)
+		}
 		return errors.Join(output.PrintServices(d.Stdout, []services.Project{*r.project}, false /* owners */, d.HasColour()), err)
 	}
 	return err

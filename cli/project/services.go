@@ -52,7 +52,11 @@ A second table shows their sites, with certificates and requests.
 			}
 			return nil
 		}
-		for _, p := range status.Projects {
+		for i := range status.Projects {
+			p := &status.Projects[i]
+			if o.Team != "" || everyone || status.NoTeam {
+				output.AddTeamFlags(p)
+			}
 			if p.Blocked != "" {
 				op.Progress("no task of %s can be launched: %s", p.Name, output.OneLine(p.Blocked))
 			}
