@@ -86,10 +86,17 @@ func startInternet(t *testing.T, n *netns.Network) *internet {
 	return i
 }
 
-// postMessage is an incoming webhook of Slack, which accepts only JSON with a text.
+// postMessage is an incoming webhook of Slack, which accepts only JSON with a text, or with attachments as from Alertmanager.
 func (i *internet) postMessage(w http.ResponseWriter, r *http.Request) {
-	var message struct{ Text string }
-	if err := json.NewDecoder(r.Body).Decode(&message); err != nil || message.Text == "" {
+	var message struct {
+		Text        string
+		Attachments []struct{ Text string }
+	}
+	err := json.NewDecoder(r.Body).Decode(&message)
+	for _, attachment := range message.Attachments {
+		message.Text += attachment.Text
+	}
+	if err != nil || message.Text == "" {
 		http.Error(w, "no_text", http.StatusBadRequest)
 		return
 	}

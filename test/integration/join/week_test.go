@@ -32,7 +32,7 @@ func TestGuidesNameTheirBlocks(t *testing.T) {
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("found no guides: %v", err)
 	}
-	for _, page := range append(pages, guides+"../sweep.md") {
+	for _, page := range append(pages, guides+"../sweep.md", guides+operatorGuide) {
 		text, err := os.ReadFile(page)
 		must(t, err)
 		all := regexp.MustCompile("\n\n(?:```(?s:.*?)```| {4})").FindAll(text, -1)
