@@ -40,7 +40,9 @@ func (p *parser) backups(n *yaml.Node) {
 		"every": func(n *yaml.Node) {
 			p.checked(n, func(text string) error {
 				every, err := time.ParseDuration(text)
-				if isOff := text == "off" || text == "false"; !isOff && (err != nil || every <= 0 || every%time.Second != 0) {
+				isOff := text == "off" || text == "false"
+				isPeriod := err == nil && every > 0 && every%time.Second == 0
+				if !isOff && !isPeriod {
 					return failure.Invalid.Errorf("expecting a time such as 6h or 30m, or off, not %.40q", text)
 				}
 				b.Schedule.EverySeconds = int64(every / time.Second)

@@ -32,7 +32,7 @@ func (s *site) checkDevices() {
 	s.Expect("a task without devices", s.ann("run", "-q", "--gpus=0", s.image, "sh", "-c", cards), `^cards: \.$`)
 
 	s.Expect("a long task", s.ann("run", "-d", "--name=holder", "--gpus=1", s.image, "sleep", "1000"), `^exit 0$`)
-	held := s.Mezzo("exec", "holder", "--", "sh", "-c", cards)
+	held := s.Mezzo("exec", "--team=ann", "holder", "--", "sh", "-c", cards)
 	s.restartAgent()
 	member := func(name string) string {
 		return fmt.Sprintf(`{"name": %q, "command": {"value": %q}, "resources": [{"name": "gpus", "type": "SCALAR", "scalar": {"value": 1}}],
@@ -46,8 +46,8 @@ func (s *site) checkDevices() {
 
 	refused := s.SpawnMezzo("kill", "holder") // The admin is in another team, and follows the advice.
 	refused.Wait()
-	_, id, _ := strings.Cut(refused.Output(), "name it by its ID, ")
-	s.Mezzo("kill", strings.TrimSpace(id))
+	_, advice, _ := strings.Cut(refused.Output(), "run:\n  mezzo ")
+	s.Mezzo(strings.Fields(advice)...)
 	s.Expect("a task without an image", s.Mezzo("run", "-q", "--gpus=3", "--host-files", "-u", "nobody", "--", "sh", "-c", cards),
 		`^cards: card0 card1 card2\.$`)
 	s.Until("no claim and no device file is left", func() bool {
