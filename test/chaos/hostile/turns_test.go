@@ -26,11 +26,13 @@ var withoutTurn = slices.Concat(
 	// Short answers, and files of the program.
 	strings.Fields("/health /version /help /redirect /cluster /assets /licenses.txt /openapi /login /join /renew /trust /session"),
 	// Only for the cluster's machines.
-	strings.Fields("/access "+uploads.MachinePath),
+	strings.Fields("/access /audit-report "+uploads.MachinePath),
 	// Calls without an answer, and a stream that package outbox bounds.
 	[]string{"/api/v1/scheduler"},
 	// master/httpapi.TestRelayedWebSockets checks its charge.
 	[]string{"/relay"},
+	// It goes through the relay, and orchestrator/httpapi limits the scrapes of each account.
+	[]string{"/services/scrape"},
 )
 
 // TestEveryRouteTakesTurns checks that no path of a real master and its components escapes the bound on the answers that one
