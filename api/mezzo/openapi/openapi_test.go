@@ -67,7 +67,8 @@ func newSchemas(t *testing.T) *schemas {
 
 // view returns the operation for a path below /views.
 func view(name, summary, answer string) operation {
-	return operation{id: "view_" + strings.ReplaceAll(name, "/", "_"), route: "GET /views/" + name, summary: summary, answer: answer}
+	id := "view_" + strings.NewReplacer("/", "_", "-", "_").Replace(name) // it names a method in Python
+	return operation{id: id, route: "GET /views/" + name, summary: summary, answer: answer}
 }
 
 // viewParameters returns the parameters of each view, from the switch in gateway/views that accepts them.

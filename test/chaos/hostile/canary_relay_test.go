@@ -17,7 +17,7 @@ func (p *prober) useRelay(victim known) {
 		for path, query := range map[string]string{
 			web.LogPath: task, web.FilesPath: task, web.FilePath: task + "&path=stdout", web.ArchivePath: task + "&path=stdout",
 			web.ResultsPath: task + "&path=stdout", web.ContainerFilesPath: task, web.ContainerFilePath: task + "&path=/proc/self/environ",
-			"/state":        "", "/files/browse": file, "/files/read": file, "/files/download": file,
+			"/state": "", "/files/browse": file, "/files/read": file, "/files/download": file,
 		} {
 			p.send("relayed "+path, http.MethodGet, addr, prefix+path+query, http.Header{}, nil)
 		}

@@ -588,7 +588,7 @@ class Operations:
         request = Request("GET", "/views/overview", query={"current": current})
         return cast('api.ViewsOverview', self.transport.json(request))
 
-    def view_quota-plan(self, id: str, *, current: bool | None = None, guarantees: str | None = None, limits: str | None = None) -> api.ViewsQuotaPlan:
+    def view_quota_plan(self, id: str, *, current: bool | None = None, guarantees: str | None = None, limits: str | None = None) -> api.ViewsQuotaPlan:
         """Find out whether a new quota would be accepted."""
         request = Request("GET", "/views/quota-plan", query={"current": current, "guarantees": guarantees, "id": id, "limits": limits})
         return cast('api.ViewsQuotaPlan', self.transport.json(request))
