@@ -71,6 +71,8 @@ func TestEventsWakeFollowers(t *testing.T) {
 	second.Close()
 	in := h.inotify
 	other.Close()
+	h.mu.Lock() // the instance may still receive events
+	defer h.mu.Unlock()
 	if h.inotify != nil || len(h.byContainer)+len(in.byWatch) > 0 {
 		t.Errorf("left are the instance %v, the followers %v and the watches %v", h.inotify, h.byContainer, in.byWatch)
 	}
