@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bytes"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"runtime"
@@ -23,6 +24,10 @@ func TestCostOfCalls(t *testing.T) {
 	testenv.Costly(t)
 	testenv.NotShort(t, "sends the largest calls, which takes minutes under the race detector")
 	a := startAgent(t, "127.0.0.1:1", nil)
+	// A call waits for its audit entry. Without a leader, the agent's other work during that wait would count as the call's.
+	leader := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
+	defer leader.Close()
+	a.audit.leader.Store(leader.Listener.Addr().String())
 	samples := boundstest.Samples{"executor.Call": "type: HEARTBEAT", "agent.Call": "type: GET_HEALTH"}
 	for path, root := range map[string]proto.Message{"/api/v1": &agentapi.Call{}, "/api/v1/executor": &executor.Call{}} {
 		for _, c := range boundstest.Messages(root) {
