@@ -426,7 +426,8 @@ func TestDrainEndsConnectionsAfterTheirResponse(t *testing.T) {
 func TestOneSiteCannotStarveAnother(t *testing.T) {
 	const limit, flood = 4 << 20, 100
 	const head = "GET /slow HTTP/1.1\r\nHost: shop.test\r\n"
-	fields, endless := strings.Repeat("a:\r\n", 3000), make([]byte, 8<<20)
+	// Package http refuses more than 500 fields at once, and a refused connection takes nothing from the budget.
+	fields, endless := strings.Repeat("a: "+strings.Repeat("x", 25)+"\r\n", 400), make([]byte, 8<<20)
 	for name, attack := range map[string]func(*rig, visitor){
 		"before the handshake": func(r *rig, _ visitor) {
 			c := must(net.Dial("tcp", r.secure))
