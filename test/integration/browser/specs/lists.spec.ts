@@ -20,8 +20,9 @@ test("lists of indexes", () => {
 test("the search finds arrays, elements and dropped jobs, also under a new leader", async ({ page, expected }) => {
   expected.push(/status of 50\d|net::ERR_/);
   const [name, later] = [unique("frames"), unique("film")];
-  const array = await run("bob", name, '[ "$MEZZO_ARRAY_INDEX" != 42 ] || exit 7', "--array=41-42");
+  const array = await run("bob", name, '[ "$MEZZO_ARRAY_INDEX" != 42 ] || exit 7', "--array=41-42", "--hold");
   const film = await run("bob", later, "true", `--after=${array}`);
+  await mezzo("bob", "queue", "release", array); // only now, because a job can't be submitted after one that has failed
   await expect(mezzo("bob", "queue", "wait", film)).rejects.toThrow();
   await logIn(page, "test");
   const check = async () => {
