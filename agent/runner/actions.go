@@ -114,11 +114,21 @@ func (r *Runner) writeLimits(id ids.ContainerID, c *Container) error {
 }
 
 // destroy removes a container and undoes its hooks in a worker, and reports the outcome to the core. After a failure, the
-// worker keeps retrying in the background.
+// worker keeps retrying in the background. A container that may still run does not wait for a turn, because its removal kills it.
 func (r *Runner) destroy(id ids.ContainerID) {
+	enter := func() (leave func(), err error) { return func() {}, nil }
+	if c := r.all[id]; c != nil && c.exited {
+		lane := laneOf(c.Principal, c.Limits)
+		enter = func() (leave func(), err error) { return r.removals.enter(r.ctx, lane) }
+	}
 	r.loop.Go(func() {
-		err := r.remove(r.ctx, id)
+		leave, err := enter()
+		if err != nil {
+			return // The agent is stopping, and its next process removes the container.
+		}
+		err = r.remove(r.ctx, id)
 		r.undo(id)
+		leave()
 		r.loop.PostResult(func() {
 			delete(r.all, id)
 			r.cfg.Step(core.Destroyed{Container: id, Err: err})

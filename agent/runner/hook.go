@@ -44,7 +44,7 @@ func (r *Runner) newHooks() []hook {
 		grantHook{},
 		predecessorHook{c.Volumes.Persistent, r.tracks},        // before the slot, because it may wait for minutes
 		checkpointHook{c.Volumes.Checkpoints, r.report, c.Log}, // likewise
-		slotHook{active: lanes.New(MaxLaunches), open: lanes.New(MaxOpenLaunches)},
+		slotHook{active: lanes.New(MaxLaunches), open: lanes.New(MaxOpenLaunches), removals: r.removals},
 		sandboxHook{c.WorkDir, c.Log},
 		checkpointNoteHook{c.Log},
 		volumeHook{c.Volumes, c.Disk, r.report, c.Mounters},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mezzo/internal/lanes"
+	"mezzo/isolator"
 )
 
 const (
@@ -17,17 +18,26 @@ const (
 	yieldAfter = time.Second
 )
 
-// slotHook limits the launches of each principal, so that one tenant can't delay those of another. A principal's borrowers
-// have slots of their own, so that no owner waits for them.
+// laneOf returns the lane in which a container waits for its launch and its removal. Each principal has one, so that one tenant can't
+// delay another. Its borrowers have a second one, so that no owner waits for them.
+func laneOf(principal string, l isolator.Limits) string {
+	if l.Revocable {
+		return principal + "\x00borrowers"
+	}
+	return principal
+}
+
+// slotHook limits the launches of each lane.
 type slotHook struct {
-	active *lanes.Lanes
-	open   *lanes.Lanes // a launch keeps its place here while it waits for a download or a network
+	active   *lanes.Lanes
+	open     *lanes.Lanes // a launch keeps its place here while it waits for a download or a network
+	removals removalQueue
 }
 
 func (h slotHook) prepare(l *launch) error {
-	lane := l.Plan.Principal
-	if l.Plan.Spec.Limits.Revocable {
-		lane += "\x00borrowers"
+	lane := laneOf(l.Plan.Principal, l.Plan.Spec.Limits)
+	if err := h.removals.await(l.ctx, lane); err != nil {
+		return err
 	}
 	leave, err := h.open.Enter(l.ctx, lane)
 	if err != nil {

@@ -162,7 +162,7 @@ func TestPredecessorHook(t *testing.T) {
 // TestSlotHook checks that a principal's launches wait for each other, unless they wait for something outside the machine.
 func TestSlotHook(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := slotHook{active: lanes.New(1), open: lanes.New(2)}
+		h := slotHook{active: lanes.New(1), open: lanes.New(2), removals: newRemovalQueue()}
 		prepare := func(principal string) (*launch, error) {
 			l := newLaunch(t)
 			ctx, cancel := context.WithTimeout(l.ctx, time.Millisecond)

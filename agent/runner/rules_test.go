@@ -28,6 +28,7 @@ import (
 	"mezzo/containerizer"
 	"mezzo/containerizer/tasknet"
 	"mezzo/images"
+	"mezzo/internal/lanes"
 	"mezzo/internal/pause"
 	"mezzo/isolator"
 	"mezzo/network"
@@ -81,6 +82,7 @@ func onBench(t *testing.T, name string, test func(b *bench)) {
 					b.events = append(b.events, e)
 				},
 			}}
+			b.removals = newRemovalQueue()
 			b.hooks = []hook{benchHook{b, "a"}, benchHook{b, "b"}}
 			go func() {
 				for {
@@ -628,6 +630,56 @@ func TestRemoval(t *testing.T) {
 		equal(b.t, "the removals", b.count("destroy"), MaxLaunches)
 		cancel()
 		equal(b.t, "a canceled start fails", errors.Is(<-result, context.Canceled), true)
+	})
+}
+
+// TestRemovalsTakeTurns lets many tasks of one account end together, while their removals hang.
+func TestRemovalsTakeTurns(t *testing.T) {
+	ann := core.Owner{Principal: "ann"}
+	end := func(b *bench, o core.Owner, count int) {
+		for range count {
+			id := ids.ContainerID(fmt.Sprint("c", len(b.all)))
+			b.do(func() { b.Adopt(core.Adopt{Container: id, Owner: o}) })
+			b.do(func() { b.Act(core.Act{Container: id, Do: task.Destroy}) })
+		}
+	}
+	fill := func(b *bench) (release func()) {
+		release = b.block("destroy")
+		close(b.exit)
+		end(b, ann, 3*maxRemovals())
+		equal(b.t, "the removals that have begun", b.count("destroy"), maxRemovals())
+		return release
+	}
+	onBench(t, "the others follow", func(b *bench) {
+		fill(b)()
+		equal(b.t, "the containers that are gone", b.count("Destroyed"), 3*maxRemovals())
+	})
+	onBench(t, "one that hangs gives up its turn", func(b *bench) {
+		fill(b)
+		b.pass(removalYieldsAfter)
+		equal(b.t, "the further removals", b.count("destroy"), maxRemovals())
+	})
+	onBench(t, "another lane does not wait", func(b *bench) {
+		fill(b)
+		end(b, core.Owner{Principal: "bob"}, 1)
+		end(b, core.Owner{Principal: "ann", Limits: isolator.Limits{Revocable: true}}, 1)
+		equal(b.t, "the further removals", b.count("destroy"), 2)
+	})
+	onBench(t, "a container that may run does not wait", func(b *bench) {
+		fill(b)
+		b.ended.Unknown = true
+		end(b, ann, 1)
+		b.exit = make(chan struct{})
+		end(b, ann, 1)
+		equal(b.t, "the further removals", b.count("destroy"), 2)
+	})
+	onBench(t, "the account's next launch waits", func(b *bench) {
+		b.hooks = []hook{slotHook{active: lanes.New(1), open: lanes.New(1), removals: b.removals}}
+		release := fill(b)
+		b.launch(ann)
+		b.want("")
+		release()
+		equal(b.t, "the launches", b.count("Launched"), 1)
 	})
 }
 

@@ -87,6 +87,7 @@ type Runner struct {
 	hooks []hook
 	all   map[ids.ContainerID]*Container // from Launch or Adopt until LaunchFailed or Destroyed
 
+	removals removalQueue
 	launched atomic.Uint64 // counts the launches that have succeeded
 }
 
@@ -99,6 +100,7 @@ type Container struct {
 	WorkingSet meter.WorkingSet // the usage meter adds each sample
 
 	abort       context.CancelFunc // cancels the launch
+	exited      bool               // its processes are known to have ended
 	attaches    atomic.Bool        // see MayHaveVolumes
 	resizing    sync.Mutex         // held by the worker that changes the limits
 	resizeWaits bool               // a worker has started, but has not read the limits yet
@@ -117,7 +119,7 @@ func (c *Container) Name(id ids.ContainerID) string {
 
 // New returns a Runner without containers.
 func New(cfg Config) *Runner {
-	r := &Runner{cfg: cfg, loop: cfg.Inbox, ctx: cfg.Inbox.Context(), all: map[ids.ContainerID]*Container{}}
+	r := &Runner{cfg: cfg, loop: cfg.Inbox, ctx: cfg.Inbox.Context(), all: map[ids.ContainerID]*Container{}, removals: newRemovalQueue()}
 	r.hooks = r.newHooks()
 	return r
 }
@@ -208,7 +210,7 @@ func (r *Runner) watch(id ids.ContainerID) {
 		}
 		r.loop.PostResult(func() {
 			if c := r.all[id]; c != nil {
-				c.Running = false
+				c.Running, c.exited = false, !t.Unknown
 				if exited.Used != nil {
 					exited.Used.PeakMemBytes = c.WorkingSet.Peak(t.Usage)
 				}
