@@ -74,7 +74,7 @@ func endOrphans(s *state.Service) {
 func endReplaced(s *state.Service) {
 	for _, sl := range s.Slots {
 		for _, t := range sl.Tasks {
-			blocks := t.Lost() && (t.MayHaveData() || t.AtMostOnce())
+			blocks := t.Lost() && t.BlocksItsDisk()
 			if blocks && !s.Store.Paused() && isReplaced(t) && !s.RequeueIfJournalFull() {
 				End(t, v1.TaskState_TASK_GONE, "its agent has a new ID", onexit.Vanished)
 			}

@@ -73,7 +73,7 @@ type TaskRecord struct {
 	// UnwrittenVolumes describes the volumes that Unwritten refers to, as the JSON of a []labels.Volume.
 	UnwrittenVolumes string `json:"unwritten_volumes,omitempty"`
 	// Disk and Port are the disk ID and the HTTP port of the task's agent. They are stored only if Unwritten is
-	// set or the task runs at most once. A volume that contains data stores its location in its own record.
+	// set, or Task.BlocksItsDisk. A volume that contains data stores its location in its own record.
 	Disk string `json:"disk,omitempty"`
 	Port int32  `json:"port,omitempty"`
 	// Checkpoint names the copy of its job's checkpoint that the task has, if any. CheckpointClosed is set once the agent has

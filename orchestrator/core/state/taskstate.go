@@ -173,6 +173,12 @@ func (t *Task) Binding() bool {
 	return len(t.Version.Writes) > 0 || t.Kept != "" || t.MayHaveData() || t.AtMostOnce()
 }
 
+// BlocksItsDisk reports whether the task, once it is lost, keeps its replacement waiting even if its disk is back with another
+// agent ID. A service's replica just follows its volumes there, but a job tries again only after an attempt has ended.
+func (t *Task) BlocksItsDisk() bool {
+	return t.MayHaveData() || t.AtMostOnce() || t.Version.Spec.Job != nil && t.Binding()
+}
+
 // MayHaveData reports whether the task mounts anonymous volumes for which no write has been reported, but which it
 // may write to at any moment, or may have written to unnoticed. Its replica must not start on another agent then,
 // because the data would be left behind. The result is false for a global service, whose replicas never change

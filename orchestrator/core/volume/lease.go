@@ -57,7 +57,7 @@ func NextStep(t *state.Task) string {
 	switch _, ok := t.LeaseEnd(); {
 	case ok:
 		return "it is replaced when its lease has run out"
-	case t.Lost() && (t.MayHaveData() || t.AtMostOnce()) && isDiskElsewhere(t): // `mezzo recover` refuses a disk that is connected.
+	case t.Lost() && t.BlocksItsDisk() && isDiskElsewhere(t): // `mezzo recover` refuses a disk that is connected.
 		step := "its disk is back with a new agent ID and address; if that is no copy of the machine, " +
 			"ask an admin to run `mezzo agents rm " + t.Agent + "`"
 		if t.MayHaveData() { // The end of the task gives up its unreported volumes.

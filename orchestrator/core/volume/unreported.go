@@ -69,7 +69,7 @@ func isMissing(t *state.Task) bool { return t.Node.Verdict >= state.Missing }
 // them if the task turns out to run on, because that task reports its first write by itself.
 func NoteSilence(t *state.Task) {
 	// The next leader may have to add those volumes, or to recognize the agent under a new ID, without ever hearing from this one.
-	if (t.Unwritten || t.AtMostOnce()) && t.Node.Listed {
+	if (t.Unwritten || t.BlocksItsDisk()) && t.Node.Listed {
 		t.Update(func(r *state.TaskRecord) { r.Disk, r.Port = t.Node.Disk, t.Node.Port })
 	}
 	switch {
