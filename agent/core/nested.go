@@ -112,8 +112,13 @@ func (c *Core) planNested(call *agent.Call_LaunchContainer, g *grant.Grant) (*ne
 		err = c.cfg.CheckURIs(effect.Plan.URIs)
 	}
 	child.Limits = effect.Plan.Spec.Limits
-	effect.Owner = Owner{Nested: true, Limits: child.Limits}
+	effect.Owner = c.nestedOwner(child)
 	return child, effect, err
+}
+
+// nestedOwner returns the Owner of a nested or standalone container.
+func (c *Core) nestedOwner(n *nested.Container) Owner {
+	return Owner{Nested: true, Limits: n.Limits, Principal: c.PrincipalIn(n.Outermost)}
 }
 
 // roleIn returns the role of the task or executor that owns the given container, or "" if neither
@@ -160,7 +165,7 @@ func (c *Core) performNested(effects []nested.Effect) {
 		case nested.RemoveSandbox:
 			c.emit(RemoveSandbox(e))
 		case nested.Adopt:
-			c.emit(Adopt{e.Container.Name, Owner{Nested: true, Limits: e.Container.Limits}})
+			c.emit(Adopt{e.Container.Name, c.nestedOwner(e.Container)})
 		case nested.Emptied: // the last container nested in e.Container is gone
 			if x := c.executorIn(e.Container); x != nil {
 				c.maybeRetireExecutor(x)

@@ -89,7 +89,7 @@ func TestNestedContainersAreShared(t *testing.T) {
 			id := &v1.ContainerID{Value: new("inner"), Parent: subscribeExecutor(t, c, frameworkOf(row.principal, n)).Proto()}
 			call := &agent.Call_LaunchContainer{ContainerId: id, Command: &v1.CommandInfo{Value: new("x")}}
 			effects := c.Step(epoch, LaunchContainer{Call: 1, What: call, Grant: grant.Everything()})
-			if slices.ContainsFunc(effects, func(e Effect) bool { _, ok := e.(Launch); return ok }) {
+			if slices.ContainsFunc(effects, func(e Effect) bool { l, ok := e.(Launch); return ok && l.Owner.Principal == row.principal }) {
 				got++
 			}
 		}
