@@ -235,7 +235,7 @@ func (c *Core) markGone(id ids.AgentID) error {
 	case roster.Registered:
 		c.shutDown(c.agents[id], why)
 	case roster.Unreachable:
-		c.endUnreachable(id, v1.TaskState_TASK_GONE_BY_OPERATOR, "agent "+why)
+		c.endUnreachable(id, v1.TaskState_TASK_GONE_BY_OPERATOR, v1.TaskStatus_REASON_AGENT_REMOVED, "agent "+why)
 	case roster.Recovered, roster.Away: // This master knows no tasks of it.
 	}
 	c.endedAgents.Add(string(id))

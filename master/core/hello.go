@@ -54,6 +54,9 @@ func (c *Core) agentHello(ev AgentHello) {
 		c.refuseAgent(ev.Conn, ev.Hello, err)
 		return
 	}
+	if id == "" {
+		c.endPredecessors(h)
+	}
 	if len(former) > 0 {
 		c.roster.ForgetUnreachable(h.machine, id)
 		c.expel(former, "was replaced: its machine registered with another ID")
@@ -78,7 +81,7 @@ func (c *Core) agentHello(ev AgentHello) {
 	if before.State == roster.Unreachable {
 		c.judged = true
 		// The tasks that the agent reported have been added back. Its other tasks no longer exist.
-		c.endUnreachable(id, v1.TaskState_TASK_GONE, workload.MissingTaskMessage)
+		c.endUnreachable(id, v1.TaskState_TASK_GONE, v1.TaskStatus_REASON_AGENT_REREGISTERED, workload.MissingTaskMessage)
 	}
 	// If the agent is being drained, kill the tasks that have no kill request yet. The existing
 	// requests were resent above.
@@ -123,8 +126,7 @@ func (c *Core) register(conn ConnID, h *hello) {
 		c.counts[AgentRemovalsRegistered]++
 		c.removeAgent(old, "was replaced: a new agent registered at its address", v1.TaskState_TASK_GONE)
 	}
-	// The old agent may also be known only from the registry, if it has not reregistered since a
-	// master failover.
+	// An agent that has not reregistered since a master failover may have had the name and the port, with another IP address.
 	if old := c.roster.RecoveredAt(h.Agent); old != "" && !h.isFromOtherMachine(c.roster.Get(old)) {
 		c.markRecoveredUnreachable(old, "was replaced: a new agent registered where it was")
 	}

@@ -142,7 +142,8 @@ func (c *Core) forgetBanned(h *hello, record roster.Agent) {
 		c.roster.MarkAway(c.now, id)
 	}
 	if record.State == roster.Unreachable {
-		c.endUnreachable(id, v1.TaskState_TASK_GONE_BY_OPERATOR, "the agent came back to a machine that is down for maintenance")
+		c.endUnreachable(id, v1.TaskState_TASK_GONE_BY_OPERATOR, v1.TaskStatus_REASON_AGENT_REMOVED,
+			"the agent came back to a machine that is down for maintenance")
 	}
 }
 

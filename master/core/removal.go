@@ -199,6 +199,24 @@ func (c *Core) markRecoveredUnreachable(id ids.AgentID, why string) {
 	c.trace(Warn, "agent removed", "agent_id", string(id), "hostname", a.Info.GetHostname(), "reason", why)
 }
 
+// endPredecessors removes for good the recovered and unreachable agents that had the certificate and the address of a new agent.
+// Frameworks learn the end of the tasks that this master does not know when they reconcile them.
+func (c *Core) endPredecessors(h *hello) {
+	const why = "was replaced: a new agent registered at its address"
+	for _, id := range c.roster.AbsentAt(h.Agent) {
+		if old := c.roster.Get(id); old.IP != h.ip || old.Machine != h.machine {
+			continue
+		}
+		c.counts[AgentRemovalsRegistered]++
+		c.endedAgents.Add(string(id))
+		c.roster.Forget(id)
+		c.routes.Remove(c.now, id)
+		c.endUnreachable(id, v1.TaskState_TASK_GONE, v1.TaskStatus_REASON_AGENT_REMOVED, "agent "+h.Agent.GetHostname()+" "+why)
+		c.sendFailure(id)
+		c.trace(Warn, "agent removed", "agent_id", string(id), "hostname", h.Agent.GetHostname(), "reason", why)
+	}
+}
+
 // collectGarbage runs every Config.RegistryGCInterval. It forgets agents that have been unreachable
 // or gone for Config.RegistryMaxAgentAge.
 func (c *Core) collectGarbage() {

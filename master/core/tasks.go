@@ -59,8 +59,8 @@ func reasonText(s *v1.TaskStatus) string {
 }
 
 // endUnreachable ends the unreachable tasks of an agent once it is certain that they will not return.
-func (c *Core) endUnreachable(id ids.AgentID, state v1.TaskState, why string) {
-	for _, ch := range c.workload.EndUnreachable(c.now, id, state, why) {
+func (c *Core) endUnreachable(id ids.AgentID, state v1.TaskState, reason v1.TaskStatus_Reason, why string) {
+	for _, ch := range c.workload.EndUnreachable(c.now, id, workload.Outcome{State: state, Reason: reason, Message: why}) {
 		f := c.frameworks.Get(ch.After.Framework)
 		if ch.ShouldNotify() {
 			c.notify(TaskUpdated{ch.After, f.Info})
@@ -182,14 +182,14 @@ func (c *Core) reconcile(f *framework.Member, tasks []*scheduler.Call_Reconcile_
 // Then any agent may report tasks until the agent timeout has passed. The exception is a framework
 // or agent that got its ID from this master, and so cannot have tasks from an earlier term.
 func (c *Core) agentFinder(f *framework.Member) workload.FindAgent {
-	return func(agentID ids.AgentID) (a roster.Agent, mayReport bool) {
-		a = c.roster.Get(agentID)
+	return func(agentID ids.AgentID) (a roster.Agent, mayReport, ended bool) {
+		a, ended = c.roster.Get(agentID), c.endedAgents.Has(string(agentID))
 		// An empty agentID means that the framework named no agent, so any agent could have the task.
 		awaited := a.State == roster.Recovered || agentID == "" && c.roster.CountRecovered() > 0
 		if awaited || !c.start.incomplete {
-			return a, awaited
+			return a, awaited, ended
 		}
-		return a, c.now.Before(c.start.at.Add(c.cfg.agentTimeout())) && !c.newID.isOwn(string(f.ID)) && !c.newID.isOwn(string(agentID))
+		return a, c.now.Before(c.start.at.Add(c.cfg.agentTimeout())) && !c.newID.isOwn(string(f.ID)) && !c.newID.isOwn(string(agentID)), ended
 	}
 }
 

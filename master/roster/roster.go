@@ -315,6 +315,22 @@ func (r *Roster) RecoveredAt(info *v1.AgentInfo) ids.AgentID {
 	return ""
 }
 
+// AbsentAt returns the unreachable and recovered agents that listened at the host and port of info.
+func (r *Roster) AbsentAt(info *v1.AgentInfo) (found []ids.AgentID) {
+	if info.GetPort() == 0 {
+		return nil
+	}
+	for id, a := range r.unreachable.All() {
+		if a.Info.GetPort() == info.GetPort() && a.Info.GetHostname() == info.GetHostname() {
+			found = append(found, id)
+		}
+	}
+	if id := r.RecoveredAt(info); id != "" {
+		found = append(found, id)
+	}
+	return found
+}
+
 func hostPort(info *v1.AgentInfo) string { return fmt.Sprint(info.GetHostname(), ":", info.GetPort()) }
 
 // CountUnreachable returns how many agents are unreachable.

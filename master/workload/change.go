@@ -127,7 +127,7 @@ func (t *Tracker) MarkUnreachable(now time.Time, task *Task, why string) Change 
 
 // EndUnreachable completes the unreachable tasks of an agent, once it is certain that they will not return. A
 // framework that already got TASK_LOST for them gets no further update, because that state is terminal.
-func (t *Tracker) EndUnreachable(now time.Time, agent ids.AgentID, state v1.TaskState, why string) (changes []Change) {
+func (t *Tracker) EndUnreachable(now time.Time, agent ids.AgentID, o Outcome) (changes []Change) {
 	for _, id := range sorted.Keys(t.frameworks) {
 		f := t.frameworks[id]
 		if !f.agents[agent] { // f never had a task there.
@@ -137,7 +137,7 @@ func (t *Tracker) EndUnreachable(now time.Time, agent ids.AgentID, state v1.Task
 			if task.Agent != agent {
 				continue
 			}
-			status := f.statusOf(now, task, Outcome{State: state, Reason: f.ReasonFor(state, v1.TaskStatus_REASON_AGENT_REREGISTERED), Message: why})
+			status := f.statusOf(now, task, Outcome{State: o.State, Reason: f.ReasonFor(o.State, o.Reason), Message: o.Message})
 			after := task.withStatus(status, status.GetState())
 			t.memory.removeUnreachable(f, task.ID)
 			t.memory.addCompleted(f, after)

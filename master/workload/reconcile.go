@@ -17,8 +17,8 @@ import (
 
 // FindAgent returns what the master knows about an agent. mayReport is true if the agent may still
 // reregister with tasks that the master does not know. For an empty id, it returns no agent, and
-// mayReport tells whether any agent may still do so.
-type FindAgent func(id ids.AgentID) (a roster.Agent, mayReport bool)
+// mayReport tells whether any agent may still do so. ended is true if the master would shut the agent down on its return.
+type FindAgent func(id ids.AgentID) (a roster.Agent, mayReport, ended bool)
 
 // Reconcile returns a status for each task that the framework names, or for all its tasks if it names none. It
 // skips unknown tasks that an agent may still report; frameworks ask again until they get an answer. The statuses
@@ -116,7 +116,7 @@ func (f *Framework) reconcileOne(now time.Time, id ids.TaskID, agentID ids.Agent
 	if t, ok := f.unreachable.Get(id); ok && agentID == "" {
 		agentID = t.Agent
 	}
-	a, mayReport := find(agentID)
+	a, mayReport, ended := find(agentID)
 	o := Outcome{Reason: v1.TaskStatus_REASON_RECONCILIATION}
 	switch {
 	case a.State == roster.Registered:
@@ -128,6 +128,8 @@ func (f *Framework) reconcileOne(now time.Time, id ids.TaskID, agentID ids.Agent
 	case a.State == roster.Gone:
 		o.State = v1.TaskState_TASK_GONE_BY_OPERATOR
 		o.Message = "reconciliation: agent is gone"
+	case ended: // The reason tells this task, which may have run, from one that has never reached its agent.
+		o = Outcome{State: v1.TaskState_TASK_GONE, Reason: v1.TaskStatus_REASON_AGENT_REMOVED, Message: "reconciliation: agent was removed"}
 	case mayReport:
 		return nil
 	default:

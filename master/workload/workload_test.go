@@ -108,7 +108,7 @@ func TestUnreachable(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s %v %t", c.After.Framework, c.Status.GetState(), c.Send))
 	}
 	tracker.RemoveAgent(a)
-	for _, c := range tracker.EndUnreachable(now, "a", v1.TaskState_TASK_GONE_BY_OPERATOR, "agent is gone") {
+	for _, c := range tracker.EndUnreachable(now, "a", workload.Outcome{State: v1.TaskState_TASK_GONE_BY_OPERATOR, Message: "agent is gone"}) {
 		got = append(got, fmt.Sprintf("%s %v %t", c.After.Framework, c.Status.GetState(), c.Send))
 	}
 	want := "aware TASK_UNREACHABLE true, old TASK_LOST true, aware TASK_GONE_BY_OPERATOR true, old TASK_LOST false"
@@ -136,7 +136,7 @@ func TestReconcile(t *testing.T) {
 		{roster.Recovered, true, ""}, // no status yet
 		{roster.Unknown, false, "TASK_UNKNOWN"},
 	} {
-		find := func(ids.AgentID) (roster.Agent, bool) { return roster.Agent{State: c.agent}, c.mayReport }
+		find := func(ids.AgentID) (roster.Agent, bool, bool) { return roster.Agent{State: c.agent}, c.mayReport, false }
 		got := ""
 		for _, s := range f.Reconcile(now, []*scheduler.Call_Reconcile_Task{{TaskId: ids.TaskID("t").Proto()}}, find) {
 			got += s.GetState().String()
@@ -272,7 +272,7 @@ func TestRandomHistories(t *testing.T) {
 			},
 			"end unreachable tasks": func(t *rapid.T) {
 				if _, _, drawn := pick(t); !agents[drawn.Agent].HasTasks() {
-					tracker.EndUnreachable(now, drawn.Agent, v1.TaskState_TASK_GONE, "agent is gone")
+					tracker.EndUnreachable(now, drawn.Agent, workload.Outcome{State: v1.TaskState_TASK_GONE, Message: "agent is gone"})
 				}
 			},
 			"remove framework": func(t *rapid.T) {

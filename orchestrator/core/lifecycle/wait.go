@@ -39,7 +39,11 @@ func blockedCause(t *state.Task, status *v1.TaskStatus) (onexit.Cause, bool) {
 
 // isAboutEarlierLaunch reports whether a status repeats the end of a blocked launch whose task ID t has now. An agent repeats an update
 // until it is acknowledged. It reports TASK_STARTING before it tries a launch, so the end of t itself can't arrive first.
+// The master may also answer late that the agent of that launch was removed.
 func isAboutEarlierLaunch(t *state.Task, status *v1.TaskStatus) bool {
+	if status.GetReason() == v1.TaskStatus_REASON_AGENT_REMOVED && status.AgentId != nil {
+		return status.GetAgentId().GetValue() != t.Agent
+	}
 	r := t.Service().OneOff
 	unreported := r != nil && r.ReusesID && !r.Arrived
 	_, blocked := blockedCauses[labels.ReasonOf(status)]
