@@ -171,6 +171,8 @@ type Containerizer struct {
 	shares    sharemount.Opener
 	trials    sync.Map // the IDs of the containers of Try that could not be removed
 	exited    sync.Map // the IDs of the containers whose exit Wait has seen, until their next removal
+
+	trialSandbox trialSandbox // shared by the calls of Try that overlap
 }
 
 // New returns a Containerizer. Call Recover before the first Launch.

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sync"
 
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sys/unix"
@@ -44,10 +45,10 @@ func (c *Containerizer) Try(ctx context.Context, sandbox, volumes string) error 
 	if err := writeTrialImage(archive); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(sandbox, 0o711); err != nil {
+	defer c.trialSandbox.leave(sandbox)
+	if err := c.trialSandbox.enter(sandbox); err != nil {
 		return err
 	}
-	defer tenantfs.RemoveAll(sandbox) // the next trial can use what remains
 	s := Spec{
 		ID: ids.ContainerID("trial-" + rand.Text()), Image: "file://" + archive, Sandbox: sandbox, Tenant: trialTenant,
 		Value: "/trial", Args: slices.Concat([]string{"/trial"}, tinyinit.Args("", []string{"/none"}, nil)),
@@ -63,6 +64,29 @@ func (c *Containerizer) Try(ctx context.Context, sandbox, volumes string) error 
 		return nil
 	}
 	return err
+}
+
+// trialSandbox counts the calls of Try that use the sandbox. They overlap if one has outlasted its caller's time limit.
+type trialSandbox struct {
+	mu    sync.Mutex
+	users int
+}
+
+// enter creates the sandbox. The caller must call leave, also after an error.
+func (s *trialSandbox) enter(dir string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.users++
+	return os.MkdirAll(dir, 0o711)
+}
+
+// leave removes the sandbox, unless another trial uses it.
+func (s *trialSandbox) leave(dir string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.users--; s.users == 0 {
+		_ = tenantfs.RemoveAll(dir) // the next trial can use what remains
+	}
 }
 
 // maxLeftTrials limits the containers that Try leaves behind. A broken runtime can't remove them either.
