@@ -61,6 +61,7 @@ import (
 // implements it.
 type Containers interface {
 	runner.Runtime
+	Wait(ctx context.Context, id ids.ContainerID) (containerizer.Termination, error)
 	Usage(ctx context.Context, id ids.ContainerID) (isolator.Usage, error)
 	// CPUTime returns only the field CPU of Usage, which is much cheaper.
 	CPUTime(id ids.ContainerID) (time.Duration, error)

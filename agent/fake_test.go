@@ -128,12 +128,19 @@ func (f *fakeContainers) find(id ids.ContainerID) (*fakeProcess, error) {
 }
 
 func (f *fakeContainers) Wait(ctx context.Context, id ids.ContainerID) (containerizer.Termination, error) {
+	return f.WaitAndTell(ctx, id, func() {})
+}
+
+func (f *fakeContainers) WaitAndTell(ctx context.Context, id ids.ContainerID, exited func()) (containerizer.Termination, error) {
 	p, err := f.find(id)
 	if err != nil {
 		return containerizer.Termination{}, err
 	}
 	select {
 	case <-p.exit:
+		if !p.termination.Unknown {
+			exited()
+		}
 		return p.termination, nil
 	case <-ctx.Done():
 		return containerizer.Termination{}, ctx.Err()

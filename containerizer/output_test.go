@@ -36,8 +36,13 @@ func TestLateOutput(t *testing.T) {
 				e.outputTakes, e.fail = test.takes, func(call string) error { return test.failures[call] }
 				e.end("c1", exit{at: time.Now(), unknown: test.lostExit})
 				began := time.Now()
-				if _, err := c.Wait(t.Context(), "c1"); (err != nil) != test.wantError || errors.Is(err, errs.NotFound) {
+				toldAtOnce := false
+				_, err := c.WaitAndTell(t.Context(), "c1", func() { toldAtOnce = time.Since(began) == 0 })
+				if (err != nil) != test.wantError || errors.Is(err, errs.NotFound) {
 					t.Fatalf("Wait returns %v", err)
+				}
+				if toldAtOnce == test.lostExit {
+					t.Errorf("the caller has heard of an exit code before the last output: %t", toldAtOnce)
 				}
 				if test.wantError {
 					e.outputTakes, e.fail = 0, func(string) error { return nil }

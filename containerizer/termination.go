@@ -21,6 +21,11 @@ import (
 //
 // Errors: errs.NotFound if there is no such container. After another error, call it again.
 func (c *Containerizer) Wait(ctx context.Context, id ids.ContainerID) (Termination, error) {
+	return c.WaitAndTell(ctx, id, func() {})
+}
+
+// WaitAndTell is Wait, and calls exited as soon as it has the exit code. The rest can take half a minute.
+func (c *Containerizer) WaitAndTell(ctx context.Context, id ids.ContainerID, exited func()) (Termination, error) {
 	// Register as a waiter, so that a concurrent Destroy saves the Termination for this call. The
 	// lock is acquired only after the exit, because holding it while waiting would block Destroy.
 	entry := c.locks.enter(id)
@@ -31,6 +36,9 @@ func (c *Containerizer) Wait(ctx context.Context, id ids.ContainerID) (Terminati
 	x, waitErr := c.engine.wait(ctx, id)
 	if ctx.Err() != nil {
 		return Termination{}, fmt.Errorf("wait for container %s: %w", id, ctx.Err())
+	}
+	if waitErr == nil && !x.unknown {
+		exited()
 	}
 	release, err := entry.acquire(ctx)
 	if err != nil {

@@ -29,6 +29,28 @@ func TestLimitEndsWithProgram(t *testing.T) {
 	}
 }
 
+// TestKillAfterProgram kills a task while the results of its program, which has succeeded, are written to the disk.
+func TestKillAfterProgram(t *testing.T) {
+	w := newWorld()
+	w.attach(t)
+	run := w.nextTask(false)
+	run.Task.HealthCheck = nil
+	w.step(t, runTask(run))
+	e := w.core.live[0]
+	w.launching = nil
+	w.launched(t, e.container.id)
+	w.step(t, ProcessEnded{e.container.id})
+	w.step(t, Evict{Container: e.container.id, End: task.End{Reason: v1.TaskStatus_REASON_CONTAINER_PREEMPTED.Enum()}})
+	w.running = nil
+	w.step(t, Exited{Container: e.container.id})
+	if state := e.statuses[len(e.statuses)-1].GetState(); state != v1.TaskState_TASK_FINISHED {
+		t.Errorf("a task whose program has succeeded before the kill ends with %v", state)
+	}
+	if n := w.core.counters.Preempted; n != 0 {
+		t.Errorf("%d preemptions are counted", n)
+	}
+}
+
 // TestRecoveredLimitIgnoresSteps checks that a time limit that the agent has read from its disk ends neither early nor late.
 func TestRecoveredLimitIgnoresSteps(t *testing.T) {
 	for _, step := range []time.Duration{8 * time.Hour, -8 * time.Hour} {

@@ -165,7 +165,7 @@ func (c *Core) Step(now time.Time, ev Event) []Effect {
 	case ProcessEnded:
 		if e := c.taskIn(ev.Container); e != nil {
 			e.touch(c)
-			e.life.LiftLimit()
+			e.life.NoteExit()
 		}
 	case Exited:
 		c.noteLastVolumes(ev)

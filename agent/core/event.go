@@ -94,7 +94,7 @@ type (
 		Late        bool // the task's lease has run out
 	}
 
-	// ProcessEnded reports that the first process of a container has ended. Exited follows once its files are on the disk.
+	// ProcessEnded reports that the first process of a container has an exit code. Exited follows once its files are on the disk.
 	ProcessEnded struct{ Container ids.ContainerID }
 
 	// Exited reports how the first process of a container ended.

@@ -46,9 +46,7 @@ func (c *Core) evictTask(e *taskEntry, end task.End, graceful bool) {
 	c.stepTask(e, task.Kill{Grace: new(evictionGrace(e.grace, graceful)), End: end})
 }
 
-func (e *taskEntry) isEnding() bool {
-	return e.life.State() == task.Killing || e.life.State() == task.Aborting
-}
+func (e *taskEntry) isEnding() bool { return e.life.IsEnding() }
 
 // evictionGrace returns how much of its own grace period an evicted task gets.
 func evictionGrace(own time.Duration, graceful bool) time.Duration {

@@ -102,7 +102,7 @@ func (c *Core) Recover(now time.Time, r Recovered) (effects []Effect, problems [
 		tasks = append(tasks, e)
 		foundTasks[e] = saved.Found
 		if saved.Ended {
-			e.life.LiftLimit()
+			e.life.NoteExit()
 		}
 	}
 	c.removeQueues(queues)

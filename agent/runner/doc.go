@@ -8,7 +8,7 @@
 // All that a container needs from the rest of the agent is a hook: its lease, sandbox, volumes, disk space, URIs and network.
 // hook.go lists them in their order, and the Runner knows none of them. To give containers something new, add a hook.
 //
-// ProcessEnded comes before the hooks of an exit, which can be slow, and Exited after them.
+// ProcessEnded comes before the last output and the hooks of an exit, which can be slow, and Exited after them.
 //
 // After a restart, the agent calls Recover, and then Adopt for each container that still has an owner.
 //

@@ -229,12 +229,15 @@ func (r benchRuntime) Launch(ctx context.Context, s containerizer.Spec) (contain
 	return r.launched, r.call(ctx, "launch")
 }
 
-func (r benchRuntime) Wait(ctx context.Context, _ ids.ContainerID) (containerizer.Termination, error) {
+func (r benchRuntime) WaitAndTell(ctx context.Context, _ ids.ContainerID, exited func()) (containerizer.Termination, error) {
 	if err := r.call(ctx, "wait"); err != nil {
 		return containerizer.Termination{}, err
 	}
 	select {
 	case <-r.exit:
+		if !r.ended.Unknown {
+			exited()
+		}
 	case <-ctx.Done():
 	}
 	return r.ended, ctx.Err()

@@ -37,7 +37,8 @@ const retryPause = time.Second
 type Runtime interface {
 	// Launch creates and starts a container. It succeeds if the command may have begun, so an error proves that it has not.
 	Launch(ctx context.Context, s containerizer.Spec) (containerizer.Launched, error)
-	Wait(ctx context.Context, id ids.ContainerID) (containerizer.Termination, error)
+	// WaitAndTell returns the end of a container once its output is written. It calls exited earlier, if it learns the exit code.
+	WaitAndTell(ctx context.Context, id ids.ContainerID, exited func()) (containerizer.Termination, error)
 	Signal(ctx context.Context, id ids.ContainerID, sig syscall.Signal) error
 	// Update changes the limits of a container.
 	Update(ctx context.Context, id ids.ContainerID, l isolator.Limits) error
@@ -192,7 +193,6 @@ func (r *Runner) watch(id ids.ContainerID) {
 		} else if err != nil {
 			return // the agent is shutting down
 		}
-		r.loop.PostResult(func() { r.cfg.Step(core.ProcessEnded{Container: id}) })
 		exited := core.Exited{Container: id, ShimDied: shimDied, LacksFiles: t.LacksFiles, Exit: task.Exited{
 			Code: t.Code, Unknown: t.Unknown, Limitation: t.Limitation, Hint: t.Hint, CPUWaits: CPUWaits(t.Usage),
 		}}
@@ -235,7 +235,7 @@ func CPUWaits(u isolator.Usage) time.Duration {
 // It returns an error only if the agent is shutting down, or errs.NotFound if the container is gone.
 func (r *Runner) waitWithRetry(id ids.ContainerID) (containerizer.Termination, error) {
 	for {
-		t, err := r.cfg.Runtime.Wait(r.ctx, id)
+		t, err := r.cfg.Runtime.WaitAndTell(r.ctx, id, func() { r.report(core.ProcessEnded{Container: id}) })
 		switch {
 		case err == nil:
 			return t, nil

@@ -179,7 +179,7 @@ func (m *machine) Launch(ctx context.Context, s containerizer.Spec) (containeriz
 
 func (m *machine) Network(ids.ContainerID) *tasknet.Namespace { return &tasknet.Namespace{} }
 
-func (m *machine) Wait(ctx context.Context, _ ids.ContainerID) (containerizer.Termination, error) {
+func (m *machine) WaitAndTell(ctx context.Context, _ ids.ContainerID, _ func()) (containerizer.Termination, error) {
 	select {
 	case <-m.exit:
 	case <-ctx.Done():

@@ -21,13 +21,17 @@ func (t *Task) transition(ev Event) (transition, bool) {
 	if r, ok := ev.(Reported); ok && t.state == Delivered && Terminal(r.State) {
 		return transition{Done, (*Task).noop}, true
 	}
+	if _, ok := ev.(Kill); ok && t.state == Running && t.exited {
+		return transition{Running, (*Task).noop}, true
+	}
 	next, ok := transitions[transitionKey{t.state, ev.Kind()}]
 	return next, ok
 }
 
 // transitions is the table that drives Task.Step; doc.go shows it as a diagram. Events that it does
-// not list for a state are refused. One transition depends on the event's contents and is therefore
-// in Task.transition instead: Reported leads from Delivered to Done if the reported state is terminal.
+// not list for a state are refused. Two transitions depend on more than that, and are therefore
+// in Task.transition instead: Reported leads from Delivered to Done if the reported state is terminal,
+// and Kill does nothing after NoteExit.
 var transitions = map[transitionKey]transition{
 	{Staging, KindStart}:  {Starting, (*Task).start},
 	{Staging, KindRefuse}: {Done, (*Task).refuse},

@@ -63,6 +63,7 @@ type Task struct {
 	end      End           // the terminal status to report; set by a kill
 	grace    time.Duration // grace period; set by a kill
 	deadline time.Time     // the end of MaxCompletion while Running, else when to send SIGKILL; zero for never
+	exited   bool          // see NoteExit
 }
 
 // New creates a task in state Staging.
@@ -92,11 +93,17 @@ func Restore(cfg Config, s Saved) (*Task, error) {
 // SetMemLimit replaces Config.MemLimitBytes after a resize.
 func (t *Task) SetMemLimit(bytes int64) { t.cfg.MemLimitBytes = bytes }
 
-// LiftLimit ends the time limit of a task whose process has ended, because Exited may follow much later.
-func (t *Task) LiftLimit() {
+// NoteExit records that the task's process has ended, because Exited may follow much later. If it has ended by itself, neither
+// its time limit nor a kill changes the result any more.
+func (t *Task) NoteExit() {
 	if t.state == Running {
-		t.deadline = time.Time{}
+		t.deadline, t.exited = time.Time{}, true
 	}
+}
+
+// IsEnding reports whether the task will be Done without a further kill, but is not yet.
+func (t *Task) IsEnding() bool {
+	return t.state == Killing || t.state == Aborting || t.state == Running && t.exited
 }
 
 // State returns the task's state.
