@@ -17,7 +17,7 @@ UI_MODULES := ui/node_modules/.package-lock.json
 
 include test/tiers.mk test/suites.mk
 
-.PHONY: help build ui libmesos dist demo test test-all lint lint-go lint-ui lint-scripts golangci-lint gen clean distclean
+.PHONY: help build ui libmesos dist demo test test-ci test-all lint lint-go lint-ui lint-scripts golangci-lint gen clean distclean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sort | awk -F':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
@@ -48,14 +48,17 @@ dist: build ## build a release into dist/: packages for Linux on ARCHS (amd64 ar
 demo: ## roll back a bad release, and let an array of jobs borrow the idle CPUs of a site; STAY=1 keeps the cluster running
 	@test/tools/demo/run.sh $(if $(STAY),-stay)
 
-# test/tiers.mk has the phases of the next two targets.
+# test/tiers.mk has the phases of the next three targets.
 test: ## run one end-to-end scenario for each capability, also in a VM, and the tests of the guarantees, the cores and the log
 	@rm -f bin/phases.txt bin/rest-*.txt
 	@echo "Seven phases run. packages, modules, build and vm-image prepare; unit and vm-scenarios test, and if they pass, scenarios."
 	@$(call timed,phase-unit phase-scenarios phase-vm-scenarios)
 
-test-all: test ## run `make test`, then all other tests but the long ones, lint, and the race detector
-	@$(call timed,phase-rest phase-vm-rest phase-race phase-lint)
+test-ci: test ## run `make test`, then the tests in the product's own packages, lint, and the race detector, as CI does
+	@$(call timed,phase-unit-rest phase-race phase-lint)
+
+test-all: test-ci ## run `make test-ci`, then all other tests of whole clusters but the long ones
+	@$(call timed,phase-rest phase-vm-rest)
 
 GOLANGCI_VERSION := v2.16.0
 GOLANGCI_PACKAGE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)

@@ -53,25 +53,29 @@ phase-vm-scenarios: phase-build phase-vm-image
 phase-scenarios: phase-unit phase-vm-scenarios
 	$(PHASE) '$(TESTENV) $(RUNNER) quick -rest bin/rest-scenarios.txt system -timeout $(or $(TIMEOUT),60m)'
 
-# The phases of `make test-all`.
+# The phases of `make test-ci`.
 phase-all-packages:
 	$(PHASE) '$(MAKE) --no-print-directory deps $(UI_MODULES)'
 # A download can time out at a low priority, so this phase fetches the linter's modules. The installation reports errors.
 phase-lint-modules:
 	$(PHASE) 'test -x "$(GOLANGCI)" || go install -n $(GOLANGCI_PACKAGE) >/dev/null 2>&1 || true'
-phase-libmesos: phase-all-packages
-	$(PHASE) 'client/libmesos/build.sh "$(LIBMESOS)"'
-# An emulated machine that shares the CPUs with many containers misses its deadlines, so those start after it.
-phase-rest: phase-libmesos phase-vm-rest
-	$(PHASE) '$(TESTENV) $(RUNNER) rest bin/rest-scenarios.txt bin/rest-unit.txt'
-phase-vm-rest: phase-all-packages
-	$(PHASE) '$(VM_UP); $(TESTENV) $(RUNNER) rest bin/rest-vm.txt'
+phase-unit-rest: phase-all-packages
+	$(PHASE) '$(TESTENV) $(RUNNER) rest bin/rest-unit.txt'
 phase-race-build: phase-all-packages
 	$(PHASE) 'nice -n 10 $(MAKE) --no-print-directory race-packages'
 phase-race: phase-race-build
 	$(PHASE) '$(MAKE) --no-print-directory race'
 phase-lint: phase-race-build phase-lint-modules
 	$(PHASE) 'nice -n 10 $(MAKE) --no-print-directory lint-scripts lint-ui lint-go'
+
+# The phases of `make test-all`.
+phase-libmesos:
+	$(PHASE) 'client/libmesos/build.sh "$(LIBMESOS)"'
+# An emulated machine that shares the CPUs with many containers misses its deadlines, so those start after it.
+phase-rest: phase-libmesos phase-vm-rest
+	$(PHASE) '$(TESTENV) $(RUNNER) rest bin/rest-scenarios.txt'
+phase-vm-rest:
+	$(PHASE) '$(VM_UP); $(TESTENV) $(RUNNER) rest bin/rest-vm.txt'
 
 unit: build ## run the tests that need no VM, except the long ones
 	@test/deps.sh native
