@@ -54,11 +54,11 @@ test: ## run one end-to-end scenario for each capability, also in a VM, and the 
 	@echo "Seven phases run. packages, modules, build and vm-image prepare; unit and vm-scenarios test, and if they pass, scenarios."
 	@$(call timed,phase-unit phase-scenarios phase-vm-scenarios)
 
-test-ci: test ## run `make test`, then the tests in the product's own packages, lint, and the race detector, as CI does
-	@$(call timed,phase-unit-rest phase-race phase-lint)
+test-ci: test ## run `make test`, then the tests in the product's own packages, and lint, as CI does
+	@$(call timed,phase-unit-rest phase-lint)
 
-test-all: test-ci ## run `make test-ci`, then all other tests of whole clusters but the long ones
-	@$(call timed,phase-rest phase-vm-rest)
+test-all: test-ci ## run `make test-ci`, then all other tests but the long ones, and the race detector
+	@$(call timed,phase-rest phase-vm-rest phase-race)
 
 GOLANGCI_VERSION := v2.16.0
 GOLANGCI_PACKAGE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_VERSION)

@@ -61,11 +61,7 @@ phase-lint-modules:
 	$(PHASE) 'test -x "$(GOLANGCI)" || go install -n $(GOLANGCI_PACKAGE) >/dev/null 2>&1 || true'
 phase-unit-rest: phase-all-packages
 	$(PHASE) '$(TESTENV) $(RUNNER) rest bin/rest-unit.txt'
-phase-race-build: phase-all-packages
-	$(PHASE) 'nice -n 10 $(MAKE) --no-print-directory race-packages'
-phase-race: phase-race-build
-	$(PHASE) '$(MAKE) --no-print-directory race'
-phase-lint: phase-race-build phase-lint-modules
+phase-lint: phase-all-packages phase-lint-modules
 	$(PHASE) 'nice -n 10 $(MAKE) --no-print-directory lint-scripts lint-ui lint-go'
 
 # The phases of `make test-all`.
@@ -76,6 +72,10 @@ phase-rest: phase-libmesos phase-vm-rest
 	$(PHASE) '$(TESTENV) $(RUNNER) rest bin/rest-scenarios.txt'
 phase-vm-rest:
 	$(PHASE) '$(VM_UP); $(TESTENV) $(RUNNER) rest bin/rest-vm.txt'
+phase-race-build:
+	$(PHASE) 'nice -n 10 $(MAKE) --no-print-directory race-packages'
+phase-race: phase-race-build
+	$(PHASE) '$(MAKE) --no-print-directory race'
 
 unit: build ## run the tests that need no VM, except the long ones
 	@test/deps.sh native
