@@ -12,6 +12,7 @@ import (
 	"mezzo/api/mesos/ids"
 	"mezzo/api/mesos/resources"
 	v1 "mezzo/api/mesos/v1"
+	"mezzo/api/wire/checkpoint"
 	"mezzo/api/wire/condition"
 	"mezzo/api/wire/features"
 	"mezzo/api/wire/link"
@@ -77,6 +78,9 @@ func (a *agent) recover() {
 	var adopted []*container
 	for i := range r.Tasks {
 		t := &r.Tasks[i]
+		if left := t.Life.GetRemaining(); left != nil { // The clock may have stepped, so the uptime counts, as in package agent.
+			t.Life.Deadline = m.now().UnixNano() + left.GetNanos() - (int64(a.w.elapsed) - left.GetSinceBoot())
+		}
 		c := m.container(ids.ContainerID(t.Task.GetContainerId()))
 		if c != nil && c.started && t.Life.GetContainerMayExist() && t.Life.GetCompletedAt() == 0 {
 			t.Found, t.Networks = true, c.networks
@@ -121,6 +125,9 @@ func (a *agent) enqueue(effects []core.Effect) {
 		switch e := effect.(type) {
 		case core.Save:
 			c := change{key: e.Key}
+			if life, ok := e.Record.(*checkpoint.Life); ok && life.GetRemaining() != nil {
+				life.Remaining.SinceBoot = int64(a.w.elapsed)
+			}
 			if e.Record != nil {
 				c.value = a.w.encode(e.Record)
 			}
